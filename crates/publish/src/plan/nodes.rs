@@ -173,7 +173,9 @@ impl<'z> Nodes<'z> {
 
     /// The owner of a record that would be taken over if it were wanted.
     pub(super) fn adoptable(&self, name: &Name) -> Option<String> {
-        let types = self.types(name).filter(|rtype| mark::PUBLISHED.contains(rtype));
+        let types = self
+            .types(name)
+            .filter(|rtype| mark::PUBLISHED.contains(rtype));
         let mut holders = types.map(|rtype| self.holder(name, rtype));
         holders.find_map(|holder| match holder {
             Holder::Before(owner, _) => Some(owner),
