@@ -24,7 +24,6 @@ mod local_address;
 mod malformed;
 mod named;
 mod niceness;
-mod over_tls;
 mod pipeline;
 mod rewrite;
 pub(crate) mod router;

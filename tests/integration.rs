@@ -11,6 +11,7 @@ mod console;
 mod deploy;
 mod dns;
 mod docker;
+mod encrypted;
 mod gossip;
 mod observe;
 mod publish;

@@ -31,6 +31,7 @@ fn written(name: &str, upstream: &str) -> String {
         "auto" => block("directory ."),
         "bind" => "bind 127.0.0.1".to_owned(),
         "docker-cluster" => block("docker_socket unix:///nowhere\nhost_ip 192.0.2.9\nfallthrough"),
+        "dnstap" => "dnstap file://queries.tap".to_owned(),
         "erratic" => block("delay 2 1ms"),
         "file" => "file zone file.example".to_owned(),
         "forward" => format!("forward . {upstream}"),

@@ -10,6 +10,9 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::wait_for;
+use portolan_testkit::tls::Authority;
+use portolan_testkit::tls::Identity;
+use portolan_testkit::tls::Validity;
 use tempfile::TempDir;
 
 use super::files::succeed;
@@ -216,6 +219,8 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     ))?;
     debian.await_name(&debian.address, "53", "mine.example.org")?;
 
+    resolves_over_tls(&debian)?;
+
     let before = debian.run(&format!("cat {corefile}"))?;
     debian.run("dpkg --install /packages/portolan_*-2_*.deb")?;
     ensure!(
@@ -225,6 +230,33 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     debian.await_name(&debian.address, "53", "mine.example.org")?;
     let left = debian.run("dpkg --purge portolan; ls /etc/portolan/Corefile 2>&1 || true")?;
     ensure!(left.contains("No such file"), "{left}");
+    Ok(())
+}
+
+/// Fails unless systemd-resolved gets a name over TLS, by the file that is shipped for it.
+fn resolves_over_tls(debian: &Debian) -> anyhow::Result<()> {
+    let authority = Authority::new()?;
+    let Identity { certificate, key } = authority.issue(&["dns.example.org"], Validity::Current)?;
+    let client = include_str!("../../deploy/clients/resolved.conf");
+    let (root, client) = (
+        authority.pem(),
+        client.replace("192.0.2.10", &debian.address),
+    );
+    debian.run(&format!(
+        "set -e; mkdir -p /etc/systemd/resolved.conf.d /etc/ssl/certs /usr/lib/ssl; cd /etc/portolan
+         echo '{client}' >/etc/systemd/resolved.conf.d/portolan.conf
+         echo '{root}' | tee /usr/lib/ssl/cert.pem >/etc/ssl/certs/ca-certificates.crt
+         echo '{certificate}{key}' >dns.pem
+         sed -i -e 's,^.:53,& tls://.,' -e \"/^.:53/a tls $PWD/dns.pem $PWD/dns.pem\" Corefile
+         systemctl restart portolan systemd-resolved"
+    ))?;
+    debian.await_name(&debian.address, "53", "mine.example.org")?;
+    let query = || debian.run("resolvectl query --type=A mine.example.org");
+    let said = wait_for(|| query().ok()).map_or_else(query, Ok)?;
+    ensure!(
+        said.contains(HOST_IP) && said.contains("encrypted transport: yes"),
+        "{said}"
+    );
     Ok(())
 }
 

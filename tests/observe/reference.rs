@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -16,6 +17,7 @@ use portolan_testkit::upstream::FakeUpstream;
 use super::exposition::Exposition;
 use crate::cli::site::Site;
 use crate::cli::site::choose_port;
+use crate::support::needs;
 
 /// Families, with their types and the names of their labels.
 pub(crate) type Reference = BTreeMap<String, (String, Vec<String>)>;
@@ -161,15 +163,20 @@ fn exposed(text: &str) -> anyhow::Result<Reference> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::Result<()> {
+    if !needs(&["kdig"]) {
+        return Ok(());
+    }
     let documented = documented()?;
     let upstream = FakeUpstream::answering().await?;
     let directory = tempfile::tempdir()?;
     let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
     let authority = Authority::new()?;
-    let corefile = corefile(
-        &engine.path().display().to_string(),
-        &upstream.addr().to_string(),
-    );
+    let encrypted = choose_port();
+    let corefile =
+        corefile(
+            &engine.path().display().to_string(),
+            &upstream.addr().to_string(),
+        ) + &format!("https://.:{encrypted} quic://.:{encrypted} {{\nbind 127.0.0.1\ntls self\n}}");
     let site = Site::start_with(&corefile, |launch, _| {
         launch
             .file("names", "192.0.2.1 a.example\n")
@@ -191,6 +198,11 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
         "filtered.acl.example",
     ] {
         site.ports.client().query(name, RecordType::A)?;
+    }
+    for way in ["+https", "+quic"] {
+        Command::new("kdig")
+            .args(["@127.0.0.1", "-p", &encrypted.to_string(), way, "a.example"])
+            .output()?;
     }
     let client = site.ports.client();
     client.query("v4.dns64.example", RecordType::AAAA)?;

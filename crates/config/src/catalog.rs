@@ -127,7 +127,6 @@ const FOREIGN: &[(&str, &str)] = &[
         "dnssec",
         "sign the zone with the tools of BIND or Knot, and write 'file' with the signed file",
     ),
-    ("dnstap", "write 'log': its lines are JSON"),
     (
         "etcd",
         "write 'forward ZONE ADDRESS' with a server that reads etcd, such as CoreDNS",
@@ -146,12 +145,8 @@ const FOREIGN: &[(&str, &str)] = &[
     ),
     ("grpc_server", "leave it out: clients ask over UDP and TCP"),
     (
-        "https",
-        "put a server that ends encrypted connections in front, such as dnsdist",
-    ),
-    (
         "https3",
-        "put a server that ends encrypted connections in front, such as dnsdist",
+        "write 'https://' or 'quic://' before the zone of the block",
     ),
     (
         "k8s_external",
@@ -170,14 +165,6 @@ const FOREIGN: &[(&str, &str)] = &[
         "let what starts the server run the command, such as ExecStartPost of systemd",
     ),
     ("pprof", "leave it out: it is for programs in Go"),
-    (
-        "proxyproto",
-        "let the load balancer keep the addresses of clients",
-    ),
-    (
-        "quic",
-        "put a server that ends encrypted connections in front, such as dnsdist",
-    ),
     (
         "route53",
         "write 'forward ZONE ADDRESS' with a server of the zone",

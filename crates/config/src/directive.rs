@@ -17,6 +17,7 @@ pub(crate) mod chaos;
 pub(crate) mod console;
 pub(crate) mod debug;
 pub(crate) mod dns64;
+pub(crate) mod dnstap;
 pub(crate) mod docker_cluster;
 pub(crate) mod erratic;
 pub(crate) mod errors;
@@ -26,6 +27,7 @@ pub(crate) mod forward;
 pub(crate) mod header;
 pub(crate) mod health;
 pub(crate) mod hosts;
+pub(crate) mod https;
 pub(crate) mod loadbalance;
 pub(crate) mod local;
 pub(crate) mod log;
@@ -35,7 +37,9 @@ pub(crate) mod minimal;
 pub(crate) mod multisocket;
 pub(crate) mod nsid;
 pub(crate) mod prometheus;
+pub(crate) mod proxyproto;
 pub(crate) mod publish;
+pub(crate) mod quic;
 pub(crate) mod ready;
 pub(crate) mod reload;
 pub(crate) mod rewrite;
@@ -70,6 +74,7 @@ use cache::Cache;
 use chaos::Chaos;
 use console::Console;
 use dns64::Dns64;
+use dnstap::Dnstap;
 use docker_cluster::DockerCluster;
 use erratic::Erratic;
 use errors::ErrorLog;
@@ -78,12 +83,15 @@ use forward::Forward;
 use header::Header;
 use health::Health;
 use hosts::Hosts;
+use https::Https;
 use loadbalance::LoadBalance;
 use local::Local;
 use log::LogRule;
 use multisocket::Multisocket;
 use prometheus::Prometheus;
+use proxyproto::ProxyProto;
 use publish::Publish;
+use quic::Quic;
 use ready::Ready;
 use reload::Reload;
 use rewrite::Rewrite;
@@ -197,6 +205,8 @@ directives! {
     nsid: Option<Located<Option<String>>> => Around,
     /// Rules for logging queries; the first with the name decides.
     log: Vec<Located<LogRule>> => Around,
+    /// Collectors of queries and responses.
+    dnstap: Vec<Located<Dnstap>> => Around,
     /// Logging of failed queries.
     errors: Option<Located<ErrorLog>> => Around,
     /// The metrics endpoint.
@@ -259,7 +269,13 @@ directives! {
     reload: Option<Located<Reload>> => Setting,
     /// How long TCP connections may take.
     timeouts: Option<Located<Timeouts>> => Setting,
-    /// The certificate for DNS over TLS.
+    /// Bounds on DNS over HTTPS.
+    https: Option<Located<Https>> => Setting,
+    /// Bounds on DNS over QUIC.
+    quic: Option<Located<Quic>> => Setting,
+    /// Proxies that tell who their clients are.
+    proxyproto: Option<Located<ProxyProto>> => Setting,
+    /// The certificates of encrypted listeners.
     tls: Option<Located<Tls>> => Setting,
 }
 

@@ -35,13 +35,20 @@ pub enum Scheme {
     Dns,
     /// `tls://`: DNS over TLS (RFC 7858).
     Tls,
+    /// `https://`: DNS over HTTPS (RFC 8484).
+    Https,
+    /// `quic://`: DNS over QUIC (RFC 9250).
+    Quic,
 }
 
 /// The port of a key that names none.
 pub const DEFAULT_PORT: u16 = 53;
 
-/// The port of a key for TLS that names none (RFC 7858 §3.1).
+/// The port of a key for TLS or QUIC that names none (RFC 7858 §3.1, RFC 9250 §4.1.1).
 const TLS_PORT: u16 = 853;
+
+/// The same for HTTPS.
+const HTTPS_PORT: u16 = 443;
 
 /// Reads a key. A mistake is noted, and there is no key then.
 pub(crate) fn read(token: &Token, default_port: u16, sink: &mut Sink) -> Option<Located<Key>> {
@@ -62,8 +69,11 @@ fn read_key(text: &str, default_port: u16) -> Result<Key, String> {
         Some(digits) => digits
             .parse()
             .map_err(|_| format!("address {digits}: invalid port (a number up to 65535)"))?,
-        None if scheme == Scheme::Tls => TLS_PORT,
-        None => default_port,
+        None => match scheme {
+            Scheme::Dns => default_port,
+            Scheme::Tls | Scheme::Quic => TLS_PORT,
+            Scheme::Https => HTTPS_PORT,
+        },
     };
     if parts.zone.is_empty() {
         return Err(match parts.port {
@@ -110,16 +120,18 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
     match lower.as_str() {
         "dns" => return Ok(Scheme::Dns),
         "tls" => return Ok(Scheme::Tls),
+        "https" => return Ok(Scheme::Https),
+        "quic" => return Ok(Scheme::Quic),
         _ => {}
     }
     if ENCRYPTED_SCHEMES.contains(&lower.as_str()) {
         return Err(format!(
-            "'{scheme}://' server blocks are not supported yet (only dns:// and tls://)"
+            "'{scheme}://' server blocks are not supported yet (only dns, tls, https and quic)"
         ));
     }
-    let suggestion = catalog::suggestion(&lower, ["dns", "tls"]);
+    let suggestion = catalog::suggestion(&lower, ["dns", "tls", "https", "quic"]);
     Err(format!(
-        "unknown scheme '{scheme}://'{suggestion}: a key is [dns://|tls://]zone[:port]"
+        "unknown scheme '{scheme}://'{suggestion}: a key is [dns://|tls://|https://|quic://]zone[:port]"
     ))
 }
 
@@ -166,7 +178,7 @@ fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
 }
 
 /// Schemes CoreDNS has and this server does not serve.
-const ENCRYPTED_SCHEMES: [&str; 4] = ["quic", "grpc", "https", "https3"];
+const ENCRYPTED_SCHEMES: [&str; 2] = ["grpc", "https3"];
 
 // === impl Scheme ===
 
@@ -176,6 +188,15 @@ impl Scheme {
         match self {
             Self::Dns => "dns",
             Self::Tls => "tls",
+            Self::Https => "https",
+            Self::Quic => "quic",
         }
+    }
+
+    /// Whether two schemes can have one port number: QUIC needs UDP alone, TLS and HTTPS
+    /// need TCP alone.
+    pub(crate) fn shares_port(self, other: Self) -> bool {
+        let both = [self, other];
+        self == other || both.contains(&Self::Quic) && !both.contains(&Self::Dns)
     }
 }

@@ -131,7 +131,7 @@ fn finish(
     docker_cluster::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);
     publish::check_together(&blocks, &mut sink);
-    tls::check_together(&blocks, &mut sink);
+    tls::listeners::check(&blocks, &mut sink);
     let version = read_version(options.env, &start, &mut sink);
     let reload = blocks.iter().find_map(|block| block.reload.clone());
     let console = blocks.iter().rev().find_map(|block| block.console.clone());

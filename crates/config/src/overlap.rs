@@ -11,6 +11,7 @@ use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
 use crate::directive::bind::BindTarget;
 use crate::key::Key;
+use crate::key::Scheme;
 use crate::position::Located;
 use crate::position::Position;
 
@@ -22,18 +23,18 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
     let mixed = check_schemes(blocks, sink);
     let mut conflicts = mixed.clone();
     // What blocks serve that take every query.
-    let mut served: BTreeMap<(u16, &Name), Served<'_>> = BTreeMap::new();
+    let mut served: BTreeMap<(Scheme, u16, &Name), Served<'_>> = BTreeMap::new();
     for block in blocks {
         let targets = targets_of(block);
         for key in block.keys.iter().filter(|key| !mixed.contains(&key.port)) {
             for zone in &key.zones {
-                let entry = served.entry((key.port, zone)).or_default();
+                let entry = served.entry((key.scheme, key.port, zone)).or_default();
                 for target in &targets {
                     // Blocks with conditions are for some queries each, and may have their
                     // zone together.
                     if has_conditions(block) {
                         if let Some((first, _)) = entry.get(target) {
-                            let this = listener(key.port, zone, target.as_ref());
+                            let this = listener(key, zone, target.as_ref());
                             sink.warn(&key.position, never_reached(&this, first));
                         }
                         continue;
@@ -89,7 +90,7 @@ fn conflict(
     block: &ServerBlock,
     served: &Served<'_>,
 ) -> Option<ConfigError> {
-    let this = listener(key.port, zone, target);
+    let this = listener(key, zone, target);
     for (other, (position, first)) in served {
         if other.as_ref() == target {
             if let Some(view) = block.view.as_ref().or(first.view.as_ref()) {
@@ -106,7 +107,7 @@ fn conflict(
             ));
         }
         if other.is_none() != target.is_none() {
-            let other = listener(key.port, zone, other.as_ref());
+            let other = listener(key, zone, other.as_ref());
             return Some(ConfigError::parsing(
                 &key.position,
                 format!(
@@ -120,20 +121,25 @@ fn conflict(
 }
 
 /// A zone on a target as CoreDNS writes it.
-fn listener(port: u16, zone: &Name, target: Option<&BindTarget>) -> String {
+fn listener(key: &Key, zone: &Name, target: Option<&BindTarget>) -> String {
+    let (scheme, port) = (key.scheme.as_str(), key.port);
     match target {
-        Some(target) => format!("dns://{zone}:{port} on {target}"),
-        None => format!("dns://{zone}:{port}"),
+        Some(target) => format!("{scheme}://{zone}:{port} on {target}"),
+        None => format!("{scheme}://{zone}:{port}"),
     }
 }
 
-/// Notes ports that are to be encrypted and not. Gives them.
+/// Notes ports that two schemes want. Gives them.
 fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Sink) -> BTreeSet<u16> {
     let mut mixed = BTreeSet::new();
-    let mut schemes: BTreeMap<u16, &Located<Key>> = BTreeMap::new();
+    let mut schemes: BTreeMap<(u16, Scheme), &Located<Key>> = BTreeMap::new();
     for key in blocks.iter().flat_map(|block| &block.keys) {
-        let first = schemes.entry(key.port).or_insert(key);
-        if first.scheme != key.scheme && mixed.insert(key.port) {
+        schemes.entry((key.port, key.scheme)).or_insert(key);
+        let mut others = schemes.values();
+        let first = others.find(|it| it.port == key.port && !it.scheme.shares_port(key.scheme));
+        if let Some(first) = first
+            && mixed.insert(key.port)
+        {
             let message = format!(
                 "port {} cannot be for {}:// here and for {}:// at {}",
                 key.port,

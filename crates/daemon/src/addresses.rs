@@ -9,7 +9,8 @@ use nix::net::if_::if_nametoindex;
 use nix::sys::socket::SockaddrStorage;
 use portolan_config::{Bind, BindTarget, Located, Scheme};
 use portolan_forward::OwnAddress;
-use portolan_server::ListenAddr;
+use portolan_proto::Name;
+use portolan_server::{self as server, ListenAddr};
 
 use crate::place::Place;
 
@@ -22,7 +23,12 @@ pub(crate) fn listeners(
     port: u16,
 ) -> anyhow::Result<BTreeMap<ListenAddr, Option<Place>>> {
     let with_scheme = |address: ListenAddr| ListenAddr {
-        encrypted: scheme == Scheme::Tls,
+        scheme: match scheme {
+            Scheme::Dns => server::Scheme::Dns,
+            Scheme::Https => server::Scheme::Https,
+            Scheme::Tls => server::Scheme::Tls,
+            Scheme::Quic => server::Scheme::Quic,
+        },
         ..address
     };
     if bind.is_empty() {
@@ -30,7 +36,7 @@ pub(crate) fn listeners(
             ip: None,
             scope: 0,
             port,
-            encrypted: false,
+            scheme: server::Scheme::Dns,
         };
         return Ok(BTreeMap::from([(with_scheme(all), None)]));
     }
@@ -55,6 +61,14 @@ pub(crate) fn listeners(
             anyhow::bail!("{}: no address is left to listen on", place(first))
         }
         _ => Ok(found),
+    }
+}
+
+/// A zone at a port, as the key of a server block has it.
+pub(crate) fn key(scheme: &str, zone: &Name, port: u16) -> String {
+    match scheme {
+        "dns" => format!("{zone}:{port}"),
+        _ => format!("{scheme}://{zone}:{port}"),
     }
 }
 
@@ -86,7 +100,7 @@ fn resolve(
         ip: Some(ip),
         scope,
         port,
-        encrypted: false,
+        scheme: server::Scheme::Dns,
     };
     match target {
         BindTarget::Address {

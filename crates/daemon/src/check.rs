@@ -3,6 +3,7 @@
 //! What only the environment has wrong is a warning: the check often runs in
 //! another one than the service.
 
+mod certificates;
 mod finding;
 
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ use crate::load::{LoadError, Origin};
 use crate::pipeline::check_zones;
 use crate::source::Directives;
 use crate::terminal::{complain, print};
-use crate::{addresses, tls, translate};
+use crate::{addresses, translate};
 
 /// Checks the file named, or the one that would be served: prints warnings
 /// and the order of stages, or every mistake. For programs it is all in JSON.
@@ -76,6 +77,12 @@ fn doubts(loaded: &Loaded) -> Vec<Finding> {
     // A file may be that of several zones.
     let mut told = BTreeSet::new();
     for block in &loaded.config.blocks {
+        if let Some(tls) = &block.tls {
+            findings.extend(certificates::doubts(tls).into_iter().map(|message| {
+                let position = tls.position.clone();
+                Finding::from(&Warning { position, message })
+            }));
+        }
         for finding in check_zones(block) {
             let finding = Finding::in_zone(&finding, &block.position);
             if told.insert(finding.line.clone()) {
@@ -97,11 +104,6 @@ fn refused_here(config: &Config) -> Vec<(Position, anyhow::Error)> {
             && let Err(error) = listen_here(&block.bind)
         {
             refused.push((first.position.clone(), error));
-        }
-        if let Some(tls) = &block.tls
-            && let Err(error) = tls::check(tls)
-        {
-            refused.push((tls.position.clone(), error));
         }
         for source in directives.sources(block) {
             if let Err(error) = source.check() {
@@ -153,7 +155,7 @@ fn stages(config: &Config) -> String {
                 key.value
                     .zones
                     .iter()
-                    .map(|zone| format!("{zone}:{}", key.value.port))
+                    .map(|zone| addresses::key(key.scheme.as_str(), zone, key.port))
             })
             .collect();
         // Writing to a string does not fail.

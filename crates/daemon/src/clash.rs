@@ -4,7 +4,7 @@ use std::io;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use portolan_server::{BindError, ListenAddr};
+use portolan_server::{BindError, ListenAddr, Scheme};
 use portolan_telemetry::admin;
 use portolan_telemetry::admin::{Endpoint, Serves};
 
@@ -30,7 +30,7 @@ pub(crate) fn check<'a>(
     for endpoint in needed {
         let is_here = |dns: &ListenAddr| {
             let ip = dns.ip.unwrap_or_else(|| Ipv6Addr::UNSPECIFIED.into());
-            dns.port != 0 && endpoint.overlaps((ip, dns.port).into())
+            dns.port != 0 && dns.scheme != Scheme::Quic && endpoint.overlaps((ip, dns.port).into())
         };
         if listeners.clone().any(is_here) {
             return Err(admin::BindError::Listen {
@@ -83,7 +83,7 @@ mod tests {
             ip: ip.map(|ip| ip.parse().unwrap()),
             scope: 0,
             port: 8053,
-            encrypted: false,
+            scheme: Scheme::Dns,
         };
         for (addr, ip, is_free) in [
             (":8053", None, false),

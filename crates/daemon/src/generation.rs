@@ -2,6 +2,7 @@
 //! the one before.
 
 mod build;
+mod listeners;
 mod local;
 mod next;
 mod upstreams;

@@ -1,14 +1,20 @@
-//! From the server's events to the `log` and `errors` directives.
+//! From the server's events to the `log`, `dnstap` and `errors` directives.
 
 use portolan_config as config;
+use portolan_dnstap::Outputs;
 use portolan_proto::{Message, Name, Query, Rcode, Rtype, Section};
 use portolan_server::{ErrorLog, Event, QueryLog, Transport};
 use portolan_telemetry::errors::{ErrorReporter, Failure, Level, Rule};
 use portolan_telemetry::query_log;
 use portolan_telemetry::query_log::{QueryRecord, ResponseClass, ResponseType, Template};
 
+use crate::dnstap::Tap;
+
+/// All that is told of each query of a server block.
+pub(crate) struct QueryLogs(Vec<Box<dyn QueryLog>>);
+
 /// The `log` directives of a server block.
-pub(crate) struct Log {
+struct Log {
     /// The first rule that is about a name decides.
     rules: Vec<LogRule>,
 }
@@ -26,11 +32,38 @@ struct LogRule {
 /// The `errors` directive of a server block.
 pub(crate) struct Errors(pub(crate) std::sync::Arc<ErrorReporter>);
 
+// === impl QueryLogs ===
+
+impl QueryLogs {
+    /// Those of a block; `None` if it has none.
+    pub(crate) fn open(
+        block: &config::ServerBlock,
+        outputs: &mut Outputs,
+    ) -> anyhow::Result<Option<Self>> {
+        let mut logs: Vec<Box<dyn QueryLog>> = Vec::new();
+        if !block.log.is_empty() {
+            logs.push(Box::new(Log::new(block)));
+        }
+        for directive in &block.dnstap {
+            logs.push(Box::new(Tap::open(directive, outputs)?));
+        }
+        Ok((!logs.is_empty()).then_some(Self(logs)))
+    }
+}
+
+impl QueryLog for QueryLogs {
+    fn log(&self, event: &Event<'_>) {
+        for log in &self.0 {
+            log.log(event);
+        }
+    }
+}
+
 // === impl Log ===
 
 impl Log {
     /// Reads those of a block.
-    pub(crate) fn new(block: &config::ServerBlock) -> Self {
+    fn new(block: &config::ServerBlock) -> Self {
         let view = Some(block.view_name()).filter(|name| !name.is_empty());
         let rules = block.log.iter().map(|rule| LogRule {
             names: rule.names.clone(),
@@ -104,7 +137,7 @@ fn emit(template: &Template, event: &Event<'_>, response: ResponseType) {
     let flags = event.flags.to_string();
     let bufsize = match event.transport {
         Transport::Udp => query.edns.map_or(512, |edns| edns.udp_payload.max(512)),
-        Transport::Tcp => u16::MAX,
+        Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => u16::MAX,
     };
     let record = QueryRecord {
         client: event.client,

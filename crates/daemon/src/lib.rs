@@ -17,6 +17,7 @@ mod clusters;
 mod completions;
 mod console;
 mod convert;
+mod dnstap;
 mod flush;
 mod generation;
 mod hooks;

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use portolan_certificates::Watcher;
+use portolan_dnstap::Outputs;
 use portolan_forward as forward;
 use portolan_server::{Limits, RefusedClients, Server};
 use portolan_table::{Builder, Table};
@@ -32,6 +34,10 @@ pub(crate) struct Parts {
     pub(crate) directives: Directives,
     /// The listeners.
     pub(crate) server: Arc<Server>,
+    /// Their certificates.
+    pub(crate) certificates: Arc<Watcher>,
+    /// Where `dnstap` writes.
+    pub(crate) dnstap: Outputs,
     /// Figures of blocks.
     pub(crate) server_families: portolan_server::Families,
     /// Clients that were refused.
@@ -125,6 +131,8 @@ impl Parts {
             },
             directives: Directives::register(registry)?,
             server: Arc::new(server),
+            certificates: Watcher::new(registry, &tasks, &stop)?,
+            dnstap: Outputs::new(registry, &tasks, &stop)?,
             server_families,
             refused_clients: Arc::default(),
             forward_families: portolan_forward::Families::register(registry)?,

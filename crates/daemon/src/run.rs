@@ -25,6 +25,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::MissedTickBehavior;
 
 use self::digests::{Digests, ReloadCounters};
+use crate::addresses;
 use crate::cli::{LogFormat, Options};
 use crate::console::Console;
 use crate::generation::{Generation, Plan};
@@ -262,9 +263,12 @@ impl Supervisor {
         };
         Ok(zones
             .into_iter()
-            .map(|(zone, listener)| match listener.ip {
-                None => format!("{zone}:{}", listener.port),
-                Some(ip) => format!("{zone}:{} on {ip}", listener.port),
+            .map(|(zone, listener)| {
+                let key = addresses::key(listener.scheme.as_str(), &zone, listener.port);
+                match listener.ip {
+                    None => key,
+                    Some(ip) => format!("{key} on {ip}"),
+                }
             })
             .collect())
     }

@@ -75,6 +75,8 @@ pub struct Block {
     /// Whether an ordinary query may be answered from the local layers, or go on to
     /// the upstreams, without a look at anything else.
     has_short_way: bool,
+    /// Tell the names for which it may not.
+    exceptions: Vec<fn(&Qname) -> bool>,
     /// Whether the addresses of local names take turns to be first.
     turns_addresses: bool,
     /// Most octets of a response over UDP.
@@ -147,6 +149,7 @@ impl Block {
         Self {
             passed_options: passed_options.collect(),
             has_short_way,
+            exceptions: first.iter().filter_map(|stage| stage.exception()).collect(),
             turns_addresses,
             udp_payload: limits.fold(UDP_PAYLOAD, u16::min),
             neighbors: OnceLock::new(),
@@ -240,10 +243,10 @@ impl Block {
         &self.parts.hooks
     }
 
-    /// Whether ordinary queries may take the short way.
+    /// Whether ordinary queries about a name may take the short way.
     #[inline]
-    pub(crate) fn has_short_way(&self) -> bool {
-        self.has_short_way
+    pub(crate) fn has_short_way(&self, qname: &Qname) -> bool {
+        self.has_short_way && !self.exceptions.iter().any(|is_excepted| is_excepted(qname))
     }
 
     /// Whether the addresses of local names take turns to be first.

@@ -15,6 +15,12 @@ pub enum Transport {
     Udp,
     /// A stream of length-prefixed messages (RFC 7766).
     Tcp,
+    /// Such a stream within TLS (RFC 7858).
+    Tls,
+    /// A request of HTTP and its response (RFC 8484).
+    Https,
+    /// A stream of QUIC for each query (RFC 9250).
+    Quic,
 }
 
 /// A query and what became of it.
@@ -22,6 +28,8 @@ pub enum Transport {
 pub struct Event<'a> {
     /// The query.
     pub query: &'a Query<'a>,
+    /// Its octets.
+    pub message: &'a [u8],
     /// Who asked.
     pub client: SocketAddr,
     /// Where it was received.
@@ -65,11 +73,27 @@ pub trait LookupLog: Send + Sync {
 // === impl Transport ===
 
 impl Transport {
+    /// How many there are.
+    pub(crate) const COUNT: usize = Self::Quic as usize + 1;
+
     /// As logs and metrics spell it.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Udp => "udp",
             Self::Tcp => "tcp",
+            Self::Tls => "tls",
+            Self::Https => "https",
+            Self::Quic => "quic",
         }
+    }
+
+    /// Whether a response may be several messages, as that of a transfer is.
+    pub(crate) fn carries_transfers(self) -> bool {
+        matches!(self, Self::Tcp | Self::Tls | Self::Quic)
+    }
+
+    /// Whether messages are encrypted, here or up to a proxy.
+    pub(crate) fn is_encrypted(self) -> bool {
+        matches!(self, Self::Tls | Self::Https | Self::Quic)
     }
 }

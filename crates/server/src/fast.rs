@@ -163,7 +163,9 @@ impl<'a> Batch<'a> {
             return ShortWay::None;
         };
         // Transfers are refused.
-        if !block.has_short_way() || matches!(query.qtype, Rtype::AXFR | Rtype::IXFR | Rtype::ANY) {
+        if !block.has_short_way(qname)
+            || matches!(query.qtype, Rtype::AXFR | Rtype::IXFR | Rtype::ANY)
+        {
             return ShortWay::None;
         }
         let found = local::look_up(

@@ -37,7 +37,7 @@ pub(crate) enum Step {
     Respond,
     /// There is no response.
     Silent,
-    /// The response is in the buffer, and more messages of it follow. Over TCP only.
+    /// The response is in the buffer, and more messages of it follow.
     Transfer(Box<Sending>),
     /// An upstream has to be asked; what, is in the buffer for questions, if the
     /// cache is known to have no answer to it.

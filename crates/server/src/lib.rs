@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! listener ── Routing ── Block ── local layers ── cache ── forward ── whoami
-//!  (udp, tcp)  (zones)    (one server block: its stages in order)
+//! (a scheme)   (zones)    (one server block: its stages in order)
 //! ```
 //!
 //! A query is first handled inline, on the thread or task that read it
@@ -21,6 +21,9 @@ mod block;
 mod bufsize;
 mod chaos;
 mod clock;
+mod connection;
+mod connections;
+mod discovery;
 mod dns64;
 mod erratic;
 mod event;
@@ -28,9 +31,11 @@ mod fast;
 mod finisher;
 mod guard;
 mod handle;
+mod handshakes;
 mod header;
 mod heard;
 mod histogram;
+mod https;
 mod limits;
 mod listen;
 mod loadbalance;
@@ -45,7 +50,9 @@ mod outcome;
 mod pending;
 mod pipeline;
 mod places;
+mod proxyproto;
 mod queries;
+mod quic;
 mod received;
 mod refused_clients;
 mod relay;
@@ -56,6 +63,7 @@ mod rotation;
 mod routing;
 mod served_zones;
 mod server;
+mod settings;
 mod stage;
 mod stages;
 mod startup;
@@ -83,6 +91,8 @@ pub use block::BlockParts;
 pub use block::Hooks;
 pub use bufsize::Bufsize;
 pub use chaos::Chaos;
+pub use discovery::Designated;
+pub use discovery::Discovery;
 pub use dns64::Dns64;
 pub use erratic::Erratic;
 pub use event::ErrorLog;
@@ -100,6 +110,7 @@ pub use limits::Limits;
 pub use limits::Timeouts;
 pub use listen::BindError;
 pub use listen::ListenAddr;
+pub use listen::Scheme;
 pub use listen::SocketOptions;
 pub use loadbalance::LoadBalance;
 pub use loadbalance::Weights;
@@ -116,6 +127,8 @@ pub use networks::HostNetworks;
 pub use networks::Networks;
 pub use notify::Notified;
 pub use nsid::Nsid;
+pub use proxyproto::Proxies;
+pub use proxyproto::ProxyPolicy;
 pub use refused_clients::RefusedClients;
 pub use request::Request;
 pub use responder::Responder;
@@ -134,6 +147,7 @@ pub use routing::Routing;
 pub use served_zones::ServedZones;
 pub use server::Prepared;
 pub use server::Server;
+pub use settings::ListenerSettings;
 pub use stage::Onward;
 pub use stage::Said;
 pub use stage::Stage;

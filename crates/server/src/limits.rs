@@ -3,6 +3,8 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use crate::Transport;
+
 /// Bounds on clients, and how long they may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -25,6 +27,11 @@ pub struct Limits {
     pub connections: usize,
     /// Open TCP connections of one client address. Default 256.
     pub connections_per_client: usize,
+    /// Of all connections, encrypted ones. Default 1,024, less where little memory is to be
+    /// had.
+    pub encrypted: usize,
+    /// Encrypted connections of one client address. Default 32.
+    pub encrypted_per_client: usize,
     /// Queries of one TCP connection that are answered at a time; further
     /// ones are not read meanwhile. Default 128.
     pub pipelined: usize,
@@ -40,6 +47,8 @@ pub struct Limits {
     /// How long a TCP connection may be silent between messages (RFC 7766
     /// §6.2.3). Default 10 s.
     pub idle: Duration,
+    /// The same of an encrypted one, which is dearer to open again. Default 30 s.
+    pub encrypted_idle: Duration,
     /// How long a message may take to arrive once it has begun. Default 3 s.
     pub read: Duration,
     /// How long a response may take to be accepted by the client. Default
@@ -74,10 +83,13 @@ impl Default for Limits {
             pending_grace: Duration::from_millis(500),
             connections: 1024,
             connections_per_client: 256,
+            encrypted: 1024,
+            encrypted_per_client: 32,
             pipelined: 128,
             unsent: 4 << 20,
             unfinished: 2 << 20,
             idle: Duration::from_secs(10),
+            encrypted_idle: Duration::from_secs(30),
             read: Duration::from_secs(3),
             write: Duration::from_secs(5),
             finish: Duration::from_secs(10),
@@ -101,24 +113,30 @@ impl Limits {
     }
 
     /// These with what a listener has in their place.
-    pub(crate) fn with(self, timeouts: Timeouts) -> Self {
+    pub(crate) fn with(self, timeouts: Timeouts, transport: Transport) -> Self {
+        let idle = if transport.is_encrypted() {
+            self.encrypted_idle
+        } else {
+            self.idle
+        };
         Self {
             read: timeouts.read.unwrap_or(self.read),
             write: timeouts.write.unwrap_or(self.write),
-            idle: timeouts.idle.unwrap_or(self.idle),
+            idle: timeouts.idle.unwrap_or(idle),
             ..self
         }
     }
 
     /// These under a limit of `octets` of memory: a quarter of them is for
     /// queries that wait, an eighth for responses that do, a thirty-second for
-    /// messages that are not finished.
+    /// messages that are not finished, a third for encrypted connections.
     pub fn within_memory(self, octets: u64) -> Self {
         let share = |octets: u64| usize::try_from(octets).unwrap_or(usize::MAX);
         let pending = share(octets / 4 / PENDING_OCTETS).max(MIN_PENDING);
         Self {
             pending: self.pending.min(pending),
             pending_per_client: self.pending_per_client.min(pending / 2),
+            encrypted: self.encrypted.min(share(octets / 3 / ENCRYPTED_OCTETS)),
             unsent: self.unsent.min(share(octets / 8)),
             unfinished: self.unfinished.min(share(octets / 32)),
             ..self
@@ -135,6 +153,9 @@ const PENDING: usize = 1024;
 /// each attempt, their part of the kernel included.
 const PENDING_OCTETS: u64 = 32 * 1024;
 
+/// What an idle encrypted connection takes.
+const ENCRYPTED_OCTETS: u64 = 32 * 1024;
+
 /// Queries that may wait in any case.
 const MIN_PENDING: usize = 64;
 
@@ -150,6 +171,7 @@ mod tests {
         let small = default.within_memory(50 << 20);
         assert_eq!((small.pending, small.pending_per_client), (400, 200));
         assert_eq!((small.unsent, small.unfinished), (4 << 20, 1_638_400));
+        assert_eq!(small.encrypted, 533);
         assert_eq!(small.connections, default.connections);
         assert_eq!(default.within_memory(0).pending, MIN_PENDING);
     }

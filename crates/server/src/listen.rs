@@ -29,8 +29,21 @@ pub struct ListenAddr {
     pub scope: u32,
     /// The port, of UDP and TCP alike.
     pub port: u16,
-    /// Whether it is for DNS over TLS: then there is no UDP.
-    pub encrypted: bool,
+    /// What is spoken there.
+    pub scheme: Scheme,
+}
+
+/// What a listener speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Scheme {
+    /// DNS over UDP and TCP.
+    Dns,
+    /// DNS over HTTPS.
+    Https,
+    /// DNS over TLS.
+    Tls,
+    /// DNS over QUIC.
+    Quic,
 }
 
 /// A socket that could not be opened.
@@ -68,10 +81,10 @@ pub struct SocketOptions {
 /// The open sockets of a listener.
 #[derive(Debug)]
 pub(crate) struct Sockets {
-    /// One for each UDP worker.
+    /// One for each UDP worker, or the one for QUIC.
     pub(crate) udp: Vec<UdpSocket>,
     /// For connections.
-    pub(crate) tcp: TcpListener,
+    pub(crate) tcp: Option<TcpListener>,
 }
 
 /// Connections that may wait to be accepted.
@@ -93,13 +106,44 @@ impl Default for SocketOptions {
     }
 }
 
+// === impl Scheme ===
+
+impl Scheme {
+    /// As a key of a server block spells it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Dns => "dns",
+            Self::Https | Self::Tls | Self::Quic => self.transport().as_str(),
+        }
+    }
+
+    /// How messages travel on its connections.
+    pub(crate) fn transport(self) -> Transport {
+        match self {
+            Self::Dns => Transport::Tcp,
+            Self::Https => Transport::Https,
+            Self::Tls => Transport::Tls,
+            Self::Quic => Transport::Quic,
+        }
+    }
+
+    /// What it is called in a handshake (ALPN), the best first.
+    pub(crate) fn protocols(self) -> &'static [&'static str] {
+        match self {
+            Self::Dns => &[],
+            Self::Https => &["h2", "http/1.1"],
+            Self::Tls => &["dot"],
+            Self::Quic => &["doq"],
+        }
+    }
+}
+
 // === impl ListenAddr ===
 
 impl ListenAddr {
     /// The value of the metrics label `server`.
     pub fn label(&self) -> String {
-        let scheme = if self.encrypted { "tls" } else { "dns" };
-        format!("{scheme}://{self}")
+        format!("{}://{self}", self.scheme.as_str())
     }
 
     /// Opens the sockets, `workers` unless they are to be so many. With
@@ -117,9 +161,13 @@ impl ListenAddr {
     ) -> Result<Sockets, BindError> {
         // SO_REUSEPORT lets a second server of the same user take half of the
         // traffic without a word, so what comes first does not ask for it.
-        let workers = match self.encrypted {
-            true => 0,
-            false => options.count.map_or(workers, NonZeroUsize::get),
+        let workers = match self.scheme {
+            Scheme::Quic => {
+                let udp = vec![self.open_udp(options, !exclusive)?];
+                return Ok(Sockets { udp, tcp: None });
+            }
+            Scheme::Https | Scheme::Tls => 0,
+            Scheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
         };
         let mut udp = Vec::new();
         for worker in 0..workers {
@@ -128,7 +176,7 @@ impl ListenAddr {
                 self.open(Transport::Tcp, false)?;
             }
         }
-        if self.encrypted && exclusive {
+        if workers == 0 && exclusive {
             self.open(Transport::Tcp, false)?;
         }
         let tcp = self.open(Transport::Tcp, true)?;
@@ -136,7 +184,7 @@ impl ListenAddr {
             .map_err(|source| self.error(Transport::Tcp, source))?;
         Ok(Sockets {
             udp,
-            tcp: tcp.into(),
+            tcp: Some(tcp.into()),
         })
     }
 
@@ -179,8 +227,8 @@ impl ListenAddr {
     /// Opens one socket on one address.
     fn open_on(self, ip: IpAddr, transport: Transport, shared: bool) -> io::Result<Socket> {
         let (kind, protocol) = match transport {
-            Transport::Udp => (Type::DGRAM, Protocol::UDP),
-            Transport::Tcp => (Type::STREAM, Protocol::TCP),
+            Transport::Udp | Transport::Quic => (Type::DGRAM, Protocol::UDP),
+            Transport::Tcp | Transport::Tls | Transport::Https => (Type::STREAM, Protocol::TCP),
         };
         let socket = Socket::new(Domain::for_address((ip, 0).into()), kind, Some(protocol))?;
         if ip.is_ipv6() {
@@ -199,8 +247,8 @@ impl ListenAddr {
         };
         socket.bind(&address.into())?;
         match transport {
-            Transport::Udp => prepare_udp(&socket, ip)?,
-            Transport::Tcp => socket.set_nonblocking(true)?,
+            Transport::Udp | Transport::Quic => prepare_udp(&socket, ip)?,
+            Transport::Tcp | Transport::Tls | Transport::Https => socket.set_nonblocking(true)?,
         }
         Ok(socket)
     }
@@ -339,7 +387,7 @@ mod tests {
             ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             scope: 0,
             port: socket.local_addr().unwrap().port(),
-            encrypted: false,
+            scheme: Scheme::Dns,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What the server counts: CoreDNS's families, by its names and labels.
 
 pub(crate) mod acl;
+pub(crate) mod listeners;
 pub(crate) mod totals;
 
 use std::net::IpAddr;
@@ -23,6 +24,7 @@ use crate::histogram::HistogramVec;
 use crate::histogram::Scale;
 
 use acl::AclFamilies;
+use listeners::ListenerFamilies;
 
 /// The families of this crate.
 #[derive(Clone, Debug)]
@@ -51,8 +53,8 @@ pub struct Families {
     pub(crate) connections: IntGauge,
     /// `portolan_tcp_connections_evicted_total`
     pub(crate) evicted: IntCounter,
-    /// `portolan_tls_handshakes_failed_total`
-    pub(crate) handshakes_failed: IntCounter,
+    /// Those of encrypted listeners, and of proxies in front.
+    pub(crate) listeners: ListenerFamilies,
     /// `portolan_cname_loops_total`
     pub(crate) cname_loops: IntCounter,
     /// `portolan_send_errors_total`
@@ -72,12 +74,12 @@ pub struct BlockMetrics {
     labels: [String; 3],
     /// Time to answer.
     duration: Histogram,
-    /// Sizes over UDP and TCP.
-    sizes: [OnceLock<(Histogram, Histogram)>; 2],
+    /// Sizes by transport.
+    sizes: [OnceLock<(Histogram, Histogram)>; Transport::COUNT],
     /// Queries with DO.
     dnssec_ok: IntCounter,
     /// Requests by transport, family and type.
-    requests: [OnceLock<IntCounter>; 4 * TYPES],
+    requests: [OnceLock<IntCounter>; 2 * Transport::COUNT * TYPES],
     /// Responses by code and directive, in the order in which they were first
     /// needed.
     responses: [OnceLock<ResponseCounter>; RESPONSES],
@@ -204,10 +206,7 @@ impl Families {
                 "portolan_tcp_connections_evicted_total",
                 "TCP connections closed to make room for others.",
             )?,
-            handshakes_failed: IntCounter::new(
-                "portolan_tls_handshakes_failed_total",
-                "TLS handshakes that clients began and did not complete.",
-            )?,
+            listeners: ListenerFamilies::register(registry)?,
             cname_loops: IntCounter::new(
                 "portolan_cname_loops_total",
                 "Queries for local aliases whose chain does not end.",
@@ -243,7 +242,6 @@ impl Families {
         registry.register(Box::new(self.pending.clone()))?;
         registry.register(Box::new(self.connections.clone()))?;
         registry.register(Box::new(self.evicted.clone()))?;
-        registry.register(Box::new(self.handshakes_failed.clone()))?;
         registry.register(Box::new(self.cname_loops.clone()))?;
         registry.register(Box::new(self.translated.clone()))?;
         registry.register(Box::new(self.send_errors.clone()))
@@ -257,9 +255,9 @@ impl Families {
         let metrics = BlockMetrics {
             families: self.clone(),
             duration: self.duration.with_label_values(&values),
-            sizes: [OnceLock::new(), OnceLock::new()],
+            sizes: [const { OnceLock::new() }; Transport::COUNT],
             dnssec_ok: self.dnssec_ok.with_label_values(&values),
-            requests: [const { OnceLock::new() }; 4 * TYPES],
+            requests: [const { OnceLock::new() }; 2 * Transport::COUNT * TYPES],
             responses: [const { OnceLock::new() }; RESPONSES],
             labels,
         };
@@ -335,7 +333,7 @@ impl BlockMetrics {
 
     /// The request counter of a transport, family and type.
     pub(crate) fn requests_of(&self, transport: Transport, v6: bool, rtype: usize) -> &IntCounter {
-        let class = usize::from(transport == Transport::Tcp) * 2 + usize::from(v6);
+        let class = transport as usize * 2 + usize::from(v6);
         let index = class * TYPES + rtype.min(TYPES - 1);
         self.requests[index].get_or_init(|| {
             let [server, zone, view] = &self.labels;
@@ -348,7 +346,7 @@ impl BlockMetrics {
 
     /// The size histograms of a transport: requests, responses.
     pub(crate) fn sizes_of(&self, transport: Transport) -> &(Histogram, Histogram) {
-        self.sizes[usize::from(transport == Transport::Tcp)].get_or_init(|| {
+        self.sizes[transport as usize].get_or_init(|| {
             let [server, zone, view] = &self.labels;
             let labels = [server, zone, view, transport.as_str()];
             (

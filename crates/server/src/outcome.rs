@@ -71,7 +71,7 @@ impl Outcome {
 /// Describes a query and its response. How long it took is not said yet.
 pub(crate) fn event<'a>(
     query: &'a Query<'a>,
-    received: &Received<'_>,
+    received: &Received<'a>,
     plugin: &'static str,
     rcode: Option<Rcode>,
     response: &'a [u8],
@@ -83,6 +83,7 @@ pub(crate) fn event<'a>(
     };
     Event {
         query,
+        message: received.message,
         client: received.client,
         local: received.local,
         transport: received.transport,

@@ -71,7 +71,7 @@ pub(crate) fn frame<'a>(
     query: &Query<'_>,
     received: &Received<'_>,
 ) -> Frame<'a> {
-    let tcp = received.transport == Transport::Tcp;
+    let tcp = matches!(received.transport, Transport::Tcp | Transport::Tls);
     // RFC 7828 §3.2.1: over TCP only, and only to a client that sent it.
     let asks = |option| {
         let edns = query.edns.as_ref();
@@ -80,7 +80,7 @@ pub(crate) fn frame<'a>(
     let keepalive = tcp && asks(OPTION_TCP_KEEPALIVE);
     let nsid = block.and_then(Block::nsid);
     Frame {
-        limit: if tcp {
+        limit: if received.transport != Transport::Udp {
             usize::from(u16::MAX)
         } else {
             query.udp_limit(block.map_or(UDP_PAYLOAD, Block::udp_payload))

@@ -7,13 +7,12 @@ use std::sync::atomic::Ordering;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Rtype;
-use tokio_rustls::rustls::ServerConfig;
 
 use crate::Block;
 use crate::Hooks;
+use crate::ListenerSettings;
 use crate::Request;
 use crate::SocketOptions;
-use crate::Timeouts;
 use crate::block::Routes;
 use crate::block::closest;
 use crate::block::of_query;
@@ -28,10 +27,8 @@ pub struct Routing {
     unrouted: Hooks,
     /// The sockets of the listener.
     sockets: SocketOptions,
-    /// What its connections may take.
-    timeouts: Timeouts,
-    /// How they are encrypted, where they are.
-    tls: Option<Arc<ServerConfig>>,
+    /// What it does before a query reaches a block.
+    settings: ListenerSettings,
     /// Whether the sources of all blocks are known to have loaded.
     has_started: AtomicBool,
 }
@@ -59,8 +56,7 @@ impl Routing {
             zones,
             unrouted,
             sockets: SocketOptions::default(),
-            timeouts: Timeouts::default(),
-            tls: None,
+            settings: ListenerSettings::default(),
             has_started: AtomicBool::new(false),
         }
     }
@@ -70,24 +66,14 @@ impl Routing {
         Self { sockets, ..self }
     }
 
-    /// The same with other bounds on connections than the default ones.
-    pub fn with_timeouts(self, timeouts: Timeouts) -> Self {
-        Self { timeouts, ..self }
+    /// The same with other settings than the default ones.
+    pub fn with_settings(self, settings: ListenerSettings) -> Self {
+        Self { settings, ..self }
     }
 
-    /// The same with encrypted connections. A listener for these needs it.
-    pub fn with_tls(self, tls: Option<Arc<ServerConfig>>) -> Self {
-        Self { tls, ..self }
-    }
-
-    /// How connections are encrypted.
-    pub(crate) fn tls(&self) -> Option<&Arc<ServerConfig>> {
-        self.tls.as_ref()
-    }
-
-    /// What connections may take.
-    pub(crate) fn timeouts(&self) -> Timeouts {
-        self.timeouts
+    /// What the listener does before a query reaches a block.
+    pub(crate) fn settings(&self) -> &ListenerSettings {
+        &self.settings
     }
 
     /// The sockets of the listener.
@@ -261,7 +247,7 @@ mod tests {
             assert_eq!(found, Some(expected), "{client} {qtype} {transport:?}");
             // Whoever does not ask the views finds no block that answers in short.
             let (_, first) = routing.find_first(&query.qname, qtype).unwrap();
-            assert!(!first.has_short_way());
+            assert!(!first.has_short_way(&query.qname));
         }
     }
 }

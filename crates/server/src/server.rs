@@ -24,17 +24,20 @@ use crate::Inquiry;
 use crate::Limits;
 use crate::ListenAddr;
 use crate::Routing;
+use crate::Scheme;
 use crate::SocketOptions;
 use crate::Trace;
 use crate::clock::now;
+use crate::connection::Listening;
+use crate::connections::Connections;
+use crate::handshakes::Handshakes;
 use crate::heard::Heard;
 use crate::listen::Sockets;
 use crate::queries::Queries;
+use crate::quic;
 use crate::received::Shared;
 use crate::rotation::Rotation;
 use crate::tcp;
-use crate::tcp::Connections;
-use crate::tcp::Handshakes;
 use crate::trace;
 use crate::udp::Worker;
 
@@ -236,18 +239,31 @@ impl Server {
         let options = routing.sockets();
         let routing = Arc::new(ArcSwap::from_pointee(routing));
         let stop = CancellationToken::new();
-        let start = |(index, socket)| self.start_worker(addr, index, socket, &routing, &stop);
-        let (udp, workers) = (0..).zip(sockets.udp).filter_map(start).unzip();
-        let acceptor = tcp::Acceptor {
+        let listening = Arc::new(Listening {
+            addr,
+            label: addr.label(),
             routing: Arc::clone(&routing),
             shared: Arc::clone(&self.shared),
             queries: Arc::clone(&self.queries),
             connections: Arc::clone(&self.connections),
-            handshakes: addr.encrypted.then(|| Arc::clone(&self.handshakes)),
+            handshakes: Arc::clone(&self.handshakes),
             limits: self.limits,
             stop: stop.clone(),
+        });
+        let (udp, workers) = if addr.scheme == Scheme::Quic {
+            let udp: Vec<_> = sockets.udp.into_iter().map(Arc::new).collect();
+            for socket in &udp {
+                self.queries
+                    .run(quic::listen(Arc::clone(&listening), Arc::clone(socket)));
+            }
+            (udp, Vec::new())
+        } else {
+            let start = |(index, socket)| self.start_worker(addr, index, socket, &routing, &stop);
+            (0..).zip(sockets.udp).filter_map(start).unzip()
         };
-        self.queries.run(acceptor.run(sockets.tcp));
+        if let Some(socket) = sockets.tcp {
+            self.queries.run(tcp::listen(listening, socket));
+        }
         Listener {
             routing,
             stop,

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use portolan_proto::Ede;
 use portolan_proto::Name;
+use portolan_proto::Qname;
 use portolan_proto::Reply;
 
 use crate::Request;
@@ -22,6 +23,11 @@ pub trait Stage: fmt::Debug + Send + Sync {
     /// these may be answered without asking it.
     fn passes_ordinary(&self) -> bool {
         false
+    }
+
+    /// Tells the few names that it has to be asked about, although it passes ordinary questions.
+    fn exception(&self) -> Option<fn(&Qname) -> bool> {
+        None
     }
 
     /// Whether the addresses in its answers take turns to be first, as those of local names.

@@ -548,7 +548,9 @@ fn pass_options(question: &mut Question, query: &Query<'_>, block: &Block) {
 fn upstream_transport(transport: Transport) -> UpstreamTransport {
     match transport {
         Transport::Udp => UpstreamTransport::Udp,
-        Transport::Tcp => UpstreamTransport::Tcp,
+        Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => {
+            UpstreamTransport::Tcp
+        }
     }
 }
 

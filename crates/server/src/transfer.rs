@@ -19,7 +19,6 @@ use prometheus::IntCounterVec;
 
 use crate::Request;
 use crate::ServedZones;
-use crate::Transport;
 
 pub use places::TransferPlaces;
 pub use rules::TransferClient;
@@ -89,13 +88,13 @@ impl Transfers {
                 None => Rcode::REFUSED,
             });
         };
-        let (content, kind) = match (is_whole, request.transport) {
+        let (content, kind) = match (is_whole, request.transport.carries_transfers()) {
             // RFC 5936 §4.2
-            (true, Transport::Udp) => return Decision::Denied(Rcode::REFUSED),
-            (true, Transport::Tcp) => (Content::Whole(Arc::clone(zone)), asked),
+            (true, false) => return Decision::Denied(Rcode::REFUSED),
+            (true, true) => (Content::Whole(Arc::clone(zone)), asked),
             // RFC 1995 §2: what does not fit a datagram is asked for again, over TCP.
-            (false, Transport::Udp) => (Content::Soa(Arc::clone(zone)), "soa"),
-            (false, Transport::Tcp) => self.changes(zone, serial),
+            (false, false) => (Content::Soa(Arc::clone(zone)), "soa"),
+            (false, true) => self.changes(zone, serial),
         };
         let apex = zone.apex().clone();
         Decision::Granted(Grant {

@@ -38,6 +38,7 @@ use portolan_forward::Resolver;
 use portolan_forward::Unfinished;
 use tokio_util::sync::CancellationToken;
 
+use crate::Proxies;
 use crate::Routing;
 use crate::Transport;
 use crate::clock::now;
@@ -50,6 +51,8 @@ use crate::handle;
 use crate::handle::Step;
 use crate::outcome;
 use crate::pending::Pending;
+use crate::proxyproto::Opening;
+use crate::proxyproto::has_header;
 use crate::queries::Queries;
 use crate::queries::Waiting;
 use crate::received::Received;
@@ -180,7 +183,14 @@ impl Worker {
             routing: &routing,
             snapshot: &snapshot,
         };
-        for queries in inbox.queries().chunks(AHEAD) {
+        let mut direct = inbox.queries();
+        if let Some(proxies) = &routing.settings().proxies
+            && direct.iter().any(|query| has_header(inbox.octets(query)))
+        {
+            self.answer_proxied(&batch, proxies, inbox, now, outgoing, scratch);
+            direct = &[];
+        }
+        for queries in direct.chunks(AHEAD) {
             let messages = queries.iter().map(|query| inbox.octets(query));
             let ahead = batch.read(messages, &mut scratch.qnames);
             let Scratch {
@@ -220,6 +230,48 @@ impl Worker {
             scratch.tallies.flush(outcome::elapsed(now));
         }
         self.flush(&mut outgoing.outbox);
+    }
+
+    /// Answers a batch in which there are headers of proxies, without the short way. Responses
+    /// go to the senders.
+    #[cold]
+    fn answer_proxied<P: Peer>(
+        &self,
+        batch: &Batch<'_>,
+        proxies: &Proxies,
+        inbox: &Inbox<P>,
+        now: Instant,
+        outgoing: &mut Outgoing<P>,
+        scratch: &mut Scratch,
+    ) {
+        let Scratch {
+            response,
+            missed,
+            tallies,
+            ..
+        } = scratch;
+        for_each(inbox.queries().iter(), |query| {
+            let octets = inbox.octets(query);
+            let opening = proxies.open(query.peer.ip(), octets, &self.shared.families);
+            let Opening::Accepted { length, client } = opening else {
+                return self.shared.families.malformed.inc();
+            };
+            let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
+            received.client = client.unwrap_or(received.client);
+            match handle::go_on(
+                batch,
+                ShortWay::None,
+                || received,
+                response,
+                missed,
+                tallies,
+            ) {
+                Step::Respond => outgoing.outbox.push(response, query.peer, query.local),
+                Step::Resolve(pending) => self.resolve(pending, missed.as_ref(), query, outgoing),
+                Step::Silent | Step::Transfer(_) => {}
+            }
+            self.flush_if_full(&mut outgoing.outbox);
+        });
     }
 
     /// Sends the responses, if there is no room for another one.

@@ -29,7 +29,7 @@ impl View {
             query: request.query,
             client: request.client,
             server: request.local,
-            is_tcp: request.transport == Transport::Tcp,
+            is_tcp: request.transport != Transport::Udp,
         };
         self.0.iter().all(|condition| condition.holds(&facts))
     }

@@ -62,7 +62,7 @@ impl Stage for Whoami {
 fn service_name(qname: &Name, transport: Transport) -> Option<Name> {
     let label: &[u8] = match transport {
         Transport::Udp => b"\x04_udp",
-        Transport::Tcp => b"\x04_tcp",
+        Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => b"\x04_tcp",
     };
     Name::from_wire(&[label, qname.as_wire()].concat()).ok()
 }

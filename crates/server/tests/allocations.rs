@@ -171,7 +171,7 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
         ip,
         scope: 0,
         port,
-        encrypted: false,
+        scheme: portolan_server::Scheme::Dns,
     }
 }
 

@@ -48,7 +48,11 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Address {
     /// Opens a connection, or gives up after [`CONNECT_TIMEOUT`].
-    pub(crate) async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+    ///
+    /// # Errors
+    ///
+    /// What kept it from being opened.
+    pub async fn connect(&self) -> io::Result<Box<dyn Stream>> {
         let connected = timeout(CONNECT_TIMEOUT, self.open()).await;
         connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connect timed out"))?
     }

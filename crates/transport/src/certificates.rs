@@ -19,6 +19,7 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::pki_types::pem;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::sign::CertifiedKey;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
 
 /// Where systems keep the authorities they trust, in one file each.
 const SYSTEM_AUTHORITIES: &[&str] = &[
@@ -83,14 +84,16 @@ enum Fault {
 // === impl Identity ===
 
 impl Identity<'_> {
-    /// What is in its files.
-    fn read(
-        self,
-    ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), CertificateError> {
-        let chain = certificates(self.certificate);
-        let chain = chain.map_err(|fault| fault.in_file(self.certificate))?;
-        let private = private_key(self.key).map_err(|fault| fault.in_file(self.key))?;
-        Ok((chain, private))
+    /// The certificate with its key, of what has been read from the two files.
+    ///
+    /// # Errors
+    ///
+    /// If either cannot be used, or they do not belong together.
+    pub fn parse(self, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, CertificateError> {
+        let chain = chain(certificate).map_err(|fault| fault.in_file(self.certificate))?;
+        let private = private_key(key).map_err(|fault| fault.in_file(self.key))?;
+        let key = CertifiedKey::from_der(chain, private, &ring::default_provider());
+        key.map_err(|error| self.refused(error))
     }
 
     /// Says which file is of no use.
@@ -131,16 +134,9 @@ pub fn client_config(
     let Some(identity) = identity else {
         return Ok(builder.with_no_client_auth());
     };
-    let (chain, private) = identity.read()?;
-    let config = builder.with_client_auth_cert(chain, private);
-    config.map_err(|error| identity.refused(error))
-}
-
-/// A certificate with its key, for whoever shows it.
-pub(crate) fn certified_key(identity: Identity<'_>) -> Result<CertifiedKey, CertificateError> {
-    let (chain, private) = identity.read()?;
-    let key = CertifiedKey::from_der(chain, private, &ring::default_provider());
-    key.map_err(|error| identity.refused(error))
+    let read = |path| read(path).map_err(|fault| fault.in_file(path));
+    let key = identity.parse(&read(identity.certificate)?, &read(identity.key)?)?;
+    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))))
 }
 
 /// The authorities of a file that somebody named: all have to be good.
@@ -188,20 +184,30 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 
 /// The certificates of a file, one at least.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
+    chain(&read(path)?)
+}
+
+/// The certificates of a text, one at least.
+fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Fault> {
     let certificates: Vec<_> =
-        CertificateDer::pem_slice_iter(&read(path)?).collect::<Result<_, _>>()?;
+        CertificateDer::pem_slice_iter(without_bom(text)).collect::<Result<_, _>>()?;
     if certificates.is_empty() {
         return Err(Fault::NoCertificate);
     }
     Ok(certificates)
 }
 
-/// The first private key of a file.
-fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Fault> {
-    PrivateKeyDer::from_pem_slice(&read(path)?).map_err(|error| match error {
+/// The first private key of a text.
+fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, Fault> {
+    PrivateKeyDer::from_pem_slice(without_bom(text)).map_err(|error| match error {
         pem::Error::NoItemsFound => Fault::NoKey,
         error => error.into(),
     })
+}
+
+/// A text without the byte order mark that editors on Windows begin it with.
+fn without_bom(text: &[u8]) -> &[u8] {
+    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
 /// What is in a file.
@@ -262,11 +268,13 @@ mod tests {
         let ours = authority.issue(&["a.example"], Validity::Current).unwrap();
         let other = authority.issue(&["a.example"], Validity::Current).unwrap();
         let bad_key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
+        let from_windows = format!("\u{feff}{}", ours.certificate.replace('\n', "\r\n"));
         let locked = ours.key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
         let directory = tempfile::tempdir().unwrap();
         let (certificate, key) = (directory.path().join("cert"), directory.path().join("key"));
         for (certificate_text, key_text, expected) in [
             (&*ours.certificate, &*ours.key, None),
+            (&from_windows, &ours.key, None),
             (&ours.certificate, &other.key, Some("cert: its certificate")),
             (&ours.certificate, "", Some("key: no private key in it")),
             (&ours.certificate, &locked, Some("without a passphrase")),

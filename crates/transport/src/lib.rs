@@ -1,12 +1,10 @@
-//! TLS of both sides, and connections to servers that speak HTTP: whom to trust, who we
+//! Connections to servers that speak TLS or HTTP: whom to trust, who we
 //! are, and when to try again.
 //!
 //! [`HttpClient`] sends requests to an [`Address`]; [`read_body`] and [`Lines`]
 //! read responses, up to a bound. [`client_config`] is TLS with ring, for whoever
 //! has a protocol of their own as well. [`Backoff`] says how long to wait before
 //! the next attempt.
-//!
-//! [`ShownCertificate`] is who we are to clients of ours.
 //!
 //! The crate does not know what is asked.
 
@@ -17,7 +15,6 @@ mod backoff;
 mod body;
 mod certificates;
 mod http;
-mod shown;
 
 pub use address::Address;
 pub use address::HostPort;
@@ -32,7 +29,3 @@ pub use certificates::client_config;
 pub use certificates::system_authorities;
 pub use http::HttpClient;
 pub use http::HttpError;
-pub use shown::Clients;
-pub use shown::ShownCertificate;
-pub use shown::ShownError;
-pub use shown::server_config;

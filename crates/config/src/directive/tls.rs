@@ -1,46 +1,62 @@
-//! `tls`: the certificate that a server shows to clients of DNS over TLS.
+//! `tls`: the certificates that a server shows to clients.
 
-use std::collections::BTreeMap;
+pub(crate) mod listeners;
+
+use std::net::IpAddr;
 use std::path::PathBuf;
 
+use portolan_proto::Name;
+
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::directive::ServerBlock;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
-use crate::key::Scheme;
 use crate::position::Located;
 use crate::scope::Scope;
 use crate::token::Directive;
+use crate::token::Token;
 use crate::words::Words;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("tls CERTIFICATE KEY [AUTHORITIES]")
+pub(crate) const FORM: Form = Form::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
+    .negated("off")
     .arguments(&[
         Part::word("certificate"),
         Part::word("key"),
         Part::word("authorities"),
     ])
-    .properties(&[Property::word("client_auth MODE")]);
+    .properties(&[
+        Property::tables(
+            "file CERTIFICATE KEY",
+            &[Part::word("certificate"), Part::word("key")],
+        ),
+        Property::words("traefik FILE..."),
+        Property::words("caddy DIRECTORY..."),
+        Property::words("designated off | [always] [NAME [ADDRESS...]]"),
+        Property::word("client_auth MODE"),
+        Property::word("client_ca FILE"),
+        Property::word("keylog FILE"),
+    ]);
 
 /// Who a server is, and whom it serves. Of several blocks on one address the first that
 /// has it decides.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
-    /// What it shows.
-    pub certificate: Certificate,
+    /// What it shows: files before those of proxies. Empty where a proxy ends TLS.
+    pub certificates: Vec<Certificate>,
     /// File of the authorities that vouch for clients; `None` for those of the system.
     pub authorities: Option<PathBuf>,
     /// Whether clients show a certificate. Default no.
     pub client_auth: ClientAuth,
+    /// What clients of plain DNS are told of it.
+    pub designated: Designated,
+    /// File that takes the secrets of connections.
+    pub keylog: Option<PathBuf>,
 }
 
 /// What a server shows to clients.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Certificate {
-    /// One that it makes when it starts, for clients that check none.
-    Own,
     /// One in files.
     Files {
         /// The certificate, and those between it and an authority.
@@ -48,6 +64,35 @@ pub enum Certificate {
         /// Its key.
         key: PathBuf,
     },
+    /// Those in Traefik's `acme.json`.
+    Traefik(PathBuf),
+    /// Those in Caddy's data directory.
+    Caddy(PathBuf),
+    /// One that it makes when it starts, for clients that check none.
+    Own,
+}
+
+/// What clients of plain DNS are told of encrypted listeners (RFC 9462).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Designated {
+    /// When they are told.
+    pub when: Designation,
+    /// The name; `None` for that in the certificate.
+    pub name: Option<Name>,
+    /// The addresses; empty for the one that a client has asked.
+    pub addresses: Vec<IpAddr>,
+}
+
+/// When clients are told of an encrypted listener.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Designation {
+    /// Never.
+    Off,
+    /// If its certificate has its address.
+    #[default]
+    Verifiable,
+    /// Whatever its certificate has.
+    Always,
 }
 
 /// Whether clients show a certificate.
@@ -65,33 +110,128 @@ pub enum ClientAuth {
 /// Reads the occurrences of `tls`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Tls>> {
     let directive = scope.once(written)?;
-    let words = &mut Words::arguments(scope.plugin, directive);
-    let path = |token: &crate::token::Token| scope.path(&token.text);
-    let read = match words.rest() {
-        [own] if own.text == OWN => Ok((Certificate::Own, None)),
+    let mut tls = Tls::default();
+    let mut is_reported = false;
+    match directive.arguments.as_slice() {
+        [] => {}
+        [word] if word.text == "off" => {
+            scope.properties(directive, |words, _| {
+                Err(words.error("'tls off' has no properties: remove 'off', or this line"))
+            });
+            return Some(Located::new(tls, &directive.name.position));
+        }
+        [word] if word.text == "self" => tls.certificates.push(Certificate::Own),
         [chain, key, authorities @ ..] if authorities.len() < 2 => {
-            let (chain, key) = (path(chain), path(key));
-            Ok((
-                Certificate::Files { chain, key },
-                authorities.first().map(path),
-            ))
+            tls.certificates.push(files(scope, chain, key));
+            tls.authorities = authorities.first().map(|file| scope.path(&file.text));
         }
-        _ => Err(words.error_at(&directive.name, USAGE)),
-    };
-    let (certificate, authorities) = scope.sink.keep(read)?;
-    let mut tls = Tls {
-        certificate,
-        authorities,
-        client_auth: ClientAuth::No,
-    };
-    scope.properties(directive, |words, _| {
-        if words.current().text != "client_auth" {
-            return Err(words.unknown_property());
+        [first, ..] => {
+            is_reported = true;
+            scope.error_at(first, USAGE);
         }
-        tls.client_auth = read_client_auth(words)?;
-        words.end()
+    }
+    scope.properties(directive, |words, scope| {
+        read_property(&mut tls, words, scope).inspect_err(|_| is_reported = true)
     });
+    if tls.certificates.is_empty() {
+        if !is_reported {
+            scope.error_at(&directive.name, USAGE);
+        }
+        // Nothing is served; this keeps the mistake from being taken for `tls off` as well.
+        tls.certificates.push(Certificate::Own);
+    }
+    if tls.client_auth != ClientAuth::No && tls.authorities.is_none() {
+        scope
+            .sink
+            .warn(&directive.name.position, ANY_CLIENT.to_owned());
+    }
+    // TOML has no order among keys.
+    tls.certificates
+        .sort_by_key(|certificate| match certificate {
+            Certificate::Files { .. } => 0,
+            Certificate::Traefik(_) => 1,
+            Certificate::Caddy(_) => 2,
+            Certificate::Own => 3,
+        });
     Some(Located::new(tls, &directive.name.position))
+}
+
+// === impl Tls ===
+
+impl Tls {
+    /// Whether a proxy ends TLS.
+    pub fn is_off(&self) -> bool {
+        self.certificates.is_empty()
+    }
+}
+
+/// Reads one property.
+fn read_property(
+    tls: &mut Tls,
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+) -> Result<(), ConfigError> {
+    let path = |token: &Token| scope.path(&token.text);
+    let certificates = &mut tls.certificates;
+    match words.current().text.as_str() {
+        "file" => certificates.push(files(scope, words.expect()?, words.expect()?)),
+        "traefik" => certificates.extend(words.some()?.iter().map(path).map(Certificate::Traefik)),
+        "caddy" => certificates.extend(words.some()?.iter().map(path).map(Certificate::Caddy)),
+        "designated" => tls.designated = read_designated(words)?,
+        "client_auth" => tls.client_auth = read_client_auth(words)?,
+        "client_ca" => tls.authorities = Some(path(words.expect()?)),
+        "keylog" => {
+            let file = words.expect()?;
+            tls.keylog = Some(path(file));
+            let message =
+                "whoever reads this file can decrypt all queries: remove keylog after debugging";
+            scope.sink.warn(&file.position, message.to_owned());
+        }
+        "acme" | "email" | "ca" | "storage" | "ca_root" | "resolver" => {
+            return Err(words.error(NO_ACME));
+        }
+        _ => return Err(words.unknown_property()),
+    }
+    words.end()
+}
+
+/// A certificate in two files.
+fn files(scope: &Scope<'_>, chain: &Token, key: &Token) -> Certificate {
+    Certificate::Files {
+        chain: scope.path(&chain.text),
+        key: scope.path(&key.text),
+    }
+}
+
+/// Reads `off | [always] [NAME [ADDRESS...]]`.
+fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
+    let (when, rest) = match words.some()? {
+        [first, rest @ ..] if first.text == "off" => (Designation::Off, rest),
+        [first, rest @ ..] if first.text == "always" => (Designation::Always, rest),
+        all => (Designation::Verifiable, all),
+    };
+    let wrong = |token: &Token, what| {
+        let text = &token.text;
+        words.error_at(
+            token,
+            format!("'{text}' is no {what}: write 'designated dns.example.org 192.0.2.10'"),
+        )
+    };
+    let name = rest.first().map(|token| {
+        // RFC 9462 §4: the target is neither the root nor `resolver.arpa`.
+        let is_fit = |name: &Name| {
+            !name.is_root() && !name.is_wildcard() && name.to_string() != "resolver.arpa."
+        };
+        let name = Name::from_ascii_or_idn(&token.text).ok().filter(is_fit);
+        let name = name.filter(|_| token.text.parse::<IpAddr>().is_err());
+        name.ok_or_else(|| wrong(token, "name of a server"))
+    });
+    let address = |token: &Token| token.text.parse().map_err(|_| wrong(token, "address"));
+    Ok(Designated {
+        when,
+        name: name.transpose()?,
+        addresses: rest.iter().skip(1).map(address).collect::<Result<_, _>>()?,
+    })
 }
 
 /// Reads whether clients show a certificate, in CoreDNS's words.
@@ -112,34 +252,15 @@ fn read_client_auth(words: &mut Words<'_>) -> Result<ClientAuth, ConfigError> {
     }
 }
 
-/// Checks that listeners for TLS have a certificate, and certificates a listener.
-pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
-    let mut certified = BTreeMap::new();
-    for block in blocks {
-        let encrypted = block.keys.iter().filter(|key| key.scheme == Scheme::Tls);
-        for key in encrypted {
-            let has = certified.entry(key.port).or_insert(false);
-            *has |= block.tls.is_some();
-        }
-        if let Some(tls) = &block.tls
-            && block.keys.iter().all(|key| key.scheme != Scheme::Tls)
-        {
-            let message = "no key of this block is for TLS: write 'tls://.' beside the others";
-            sink.warn(&tls.position, message.to_owned());
-        }
-    }
-    let keys = blocks.iter().flat_map(|block| &block.keys);
-    for key in keys.filter(|key| key.scheme == Scheme::Tls) {
-        if certified.insert(key.port, true) == Some(false) {
-            let message = format!("DNS over TLS needs a certificate: {USAGE}");
-            sink.error(ConfigError::parsing(&key.position, message));
-        }
-    }
-}
-
-/// What stands for a certificate of the server's own making.
-const OWN: &str = "self";
-
 /// How it is written, for a person.
 const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, or 'tls self' for clients that \
-                     check no certificate";
+                     check no certificate, or 'traefik FILE' or 'caddy DIRECTORY' into the braces \
+                     of 'tls', or 'tls off' behind a proxy that ends TLS";
+
+/// What is said where the authorities of the system vouch for clients.
+const ANY_CLIENT: &str = "client_auth lets in whoever has a certificate of a public authority: \
+                          write 'client_ca FILE' with your own";
+
+/// What is said of CoreDNS's properties for ACME.
+const NO_ACME: &str = "this server obtains no certificates, it follows those of others: write \
+                       'traefik FILE', 'caddy DIRECTORY' or 'file CERTIFICATE KEY'";

@@ -41,7 +41,7 @@ fn a_block_answers_if_a_stage_of_it_does() {
             "forward" => ". 192.0.2.1",
             "rewrite" => "type A AAAA",
             "template" => "IN A",
-            "file" | "root" => "/nowhere",
+            "dnstap" | "file" | "root" => "/nowhere",
             "zone" => "example.org",
             "secondary" => "{\n transfer from 192.0.2.1\n }",
             "transfer" => "{\n to *\n }",

@@ -261,14 +261,14 @@ fn other_quotes_and_spaces_are_named() {
 
 #[test]
 fn a_directive_of_coredns_is_refused_once_with_what_to_do() {
-    let text = ". {\n dnstap tap.sock\n geoip a b\n geoip c d\n}\na.org {\n geoip e f\n}";
+    let text = ". {\n pprof :6053\n geoip a b\n geoip c d\n}\na.org {\n geoip e f\n}";
     let errors = load(text).expect_err("refused");
     let errors: Vec<&str> = errors.lines().collect();
     assert_eq!(
         errors,
         [
-            "Corefile:2:2 - Error during parsing: directive 'dnstap' is a CoreDNS plugin this \
-             server does not support: write 'log': its lines are JSON",
+            "Corefile:2:2 - Error during parsing: directive 'pprof' is a CoreDNS plugin this \
+             server does not support: leave it out: it is for programs in Go",
             "Corefile:3:2 - Error during parsing: directive 'geoip' is a CoreDNS plugin this \
              server does not support: write 'view' with the ranges of addresses that are meant; \
              also at Corefile:4:2, Corefile:7:2",

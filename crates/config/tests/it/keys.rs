@@ -87,7 +87,7 @@ fn an_address_in_place_of_a_zone_is_told_how_to_listen() {
 
 #[test]
 fn encrypted_schemes_are_refused_rather_than_served_in_the_clear() {
-    for scheme in ["quic", "grpc", "https", "https3", "HTTPS"] {
+    for scheme in ["grpc", "https3", "HTTPS3"] {
         assert_refused(
             &format!("{scheme}://. {{\n whoami\n}}"),
             &[&format!(

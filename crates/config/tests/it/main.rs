@@ -7,6 +7,7 @@ mod convert;
 mod directives;
 mod docker;
 mod edge_cases;
+mod encrypted;
 mod environment;
 mod forms;
 mod forward;

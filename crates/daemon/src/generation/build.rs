@@ -6,22 +6,22 @@ use std::sync::Arc;
 use portolan_config as config;
 use portolan_config::{Config, Scheme, ServerBlock};
 use portolan_proto::Name;
-use portolan_server::{Block, BlockParts, Hooks, ListenAddr, Routing, SocketOptions, Timeouts};
+use portolan_server::{Block, BlockParts, Hooks, ListenAddr, Routing};
 use portolan_telemetry::admin::{Endpoint, Serves};
 use portolan_telemetry::errors::ErrorReporter;
 use portolan_telemetry::readiness::Monitor;
 use portolan_tsig::Keys;
-use tokio_rustls::rustls::ServerConfig;
 
+use super::listeners::Listeners;
 use super::local::Local;
 use super::next::{Lasting, Next};
 use super::upstreams;
 use crate::at_work::BlockAtWork;
-use crate::hooks::{Errors, Log};
+use crate::hooks::{Errors, QueryLogs};
 use crate::parts::Parts;
 use crate::pipeline::{LocalNames, Pipeline, Surroundings};
 use crate::place::Place;
-use crate::{addresses, clusters, hooks, pipeline, publish, tls, translate};
+use crate::{addresses, clusters, hooks, pipeline, publish, translate};
 
 /// A generation under construction.
 pub(super) struct Build<'a> {
@@ -33,21 +33,10 @@ pub(super) struct Build<'a> {
     parts: &'a mut Parts,
     /// The keys that messages are signed with.
     keys: Arc<Keys>,
-    /// Blocks by listener.
-    routes: BTreeMap<ListenAddr, Route>,
-}
-
-/// What one listener has.
-#[derive(Default)]
-struct Route {
-    /// Zones and their blocks.
-    zones: Vec<(Name, Arc<Block>)>,
-    /// What the first block says of its sockets that says something.
-    sockets: Option<SocketOptions>,
-    /// What the first block says of connections that says something.
-    timeouts: Option<Timeouts>,
-    /// How the first block encrypts them that does.
-    tls: Option<Arc<ServerConfig>>,
+    /// What listeners do before a query reaches a block.
+    listeners: Listeners,
+    /// Zones and their blocks, by listener.
+    routes: BTreeMap<ListenAddr, Vec<(Name, Arc<Block>)>>,
 }
 
 // === impl Build ===
@@ -60,6 +49,7 @@ impl<'a> Build<'a> {
             next,
             parts,
             keys: Arc::default(),
+            listeners: Listeners::default(),
             routes: BTreeMap::new(),
         }
     }
@@ -67,6 +57,7 @@ impl<'a> Build<'a> {
     /// Builds all of a configuration, block by block.
     pub(super) async fn all(mut self, config: &Config) -> anyhow::Result<()> {
         self.keys = pipeline::keys(config);
+        self.listeners = Listeners::new(config, &self.parts.certificates)?;
         for block in &config.blocks {
             self.add_block(&block.value).await?;
         }
@@ -82,18 +73,8 @@ impl<'a> Build<'a> {
                 serves: Serves::Version,
             });
         }
-        for (listener, route) in self.routes {
-            let Route {
-                zones,
-                sockets,
-                timeouts,
-                tls,
-            } = route;
+        for (listener, zones) in self.routes {
             let label = listener.label();
-            anyhow::ensure!(
-                tls.is_some() || !listener.encrypted,
-                "no block on {label} has a certificate: write 'tls CERTIFICATE KEY' into one"
-            );
             let counted = zones.iter().any(|(_, block)| block.is_counted());
             let unrouted = counted.then(|| self.parts.server_families.block(&label, "dropped", ""));
             // Several blocks may have a zone, each by its view.
@@ -105,13 +86,10 @@ impl<'a> Build<'a> {
             }
             let served = served.into_iter().map(|zone| (zone.clone(), listener));
             self.next.plan.zones.extend(served);
-            self.next.plan.routings.insert(
-                listener,
-                Routing::new(zones, unrouted)
-                    .on(sockets.unwrap_or_default())
-                    .with_timeouts(timeouts.unwrap_or_default())
-                    .with_tls(tls),
-            );
+            let routing = self
+                .listeners
+                .equip(listener, Routing::new(zones, unrouted))?;
+            self.next.plan.routings.insert(listener, routing);
         }
         Ok(())
     }
@@ -144,13 +122,11 @@ impl<'a> Build<'a> {
         };
         let (tasks, stop) = (&self.parts.tasks, &self.next.stop);
         let pipeline = Pipeline::new(block, families, &around, names, tasks, stop).await?;
-        let tls = block.tls.as_ref();
-        let tls = tls.map(|tls| tls::serve(tls, tasks, stop)).transpose()?;
         let errors = block
             .errors
             .as_ref()
             .map(|errors| self.reporter(&errors.value));
-        let log = (!block.log.is_empty()).then(|| Arc::new(Log::new(block)));
+        let log = QueryLogs::open(block, &mut self.parts.dnstap)?.map(Arc::new);
         self.add_endpoints(block);
         let mut shown = Vec::new();
         for ((scheme, port), (key, names)) in by_port(block) {
@@ -173,7 +149,7 @@ impl<'a> Build<'a> {
                 let at_work = Arc::new(Block::new(BlockParts {
                     view: pipeline.view.clone(),
                     guards: pipeline.guards(&label),
-                    first: pipeline.first.clone(),
+                    first: self.listeners.with_discovery(&names, &pipeline.first),
                     local: local.layers.clone(),
                     zones: pipeline.zones.clone(),
                     resolver: resolver.clone(),
@@ -196,8 +172,7 @@ impl<'a> Build<'a> {
                 }));
                 shown.push(Arc::clone(&at_work));
                 let route = self.routes.entry(listener).or_default();
-                route.hear(block, tls.as_ref());
-                route.zones.extend(
+                route.extend(
                     names
                         .iter()
                         .map(|name| (name.clone(), Arc::clone(&at_work))),
@@ -277,21 +252,6 @@ impl<'a> Build<'a> {
             .spawn(async move { running.run(stop).await });
         self.next.reporters.push(Arc::clone(&reporter));
         reporter
-    }
-}
-
-// === impl Route ===
-
-impl Route {
-    /// Takes what a block says of sockets and connections, unless one has said it.
-    fn hear(&mut self, block: &ServerBlock, tls: Option<&Arc<ServerConfig>>) {
-        let sockets = block.multisocket.as_ref();
-        let sockets = sockets.map(|sockets| translate::sockets(sockets.value));
-        self.sockets = self.sockets.or(sockets);
-        let timeouts = block.timeouts.as_ref();
-        let timeouts = timeouts.map(|timeouts| translate::timeouts(timeouts.value));
-        self.timeouts = self.timeouts.or(timeouts);
-        self.tls = self.tls.take().or_else(|| tls.cloned());
     }
 }
 

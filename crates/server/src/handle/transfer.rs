@@ -6,7 +6,6 @@ use portolan_proto::Query;
 use portolan_proto::Rcode;
 
 use crate::Block;
-use crate::Transport;
 use crate::handle::Step;
 use crate::outcome::Outcome;
 use crate::pipeline;
@@ -39,9 +38,9 @@ pub(super) fn begin(
             let client = received.client.ip();
             let mut sending = Sending::new(transfers, query, grant, client, signing);
             sending.next(out);
-            let step = match received.transport {
-                Transport::Udp => Step::Respond,
-                Transport::Tcp => Step::Transfer(Box::new(sending)),
+            let step = match received.transport.carries_transfers() {
+                false => Step::Respond,
+                true => Step::Transfer(Box::new(sending)),
             };
             return (Outcome::answered(plugin, Rcode::NOERROR), step);
         }

@@ -242,7 +242,7 @@ proptest! {
         let is_open = |part: &Part| matches!(part, Part::Any | Part::Last);
         let is_open = parts.iter().all(is_open);
         let block = with(&parts, block(vec![open_layer()]));
-        prop_assert_eq!(Block::new(block).has_short_way(), is_open);
+        prop_assert_eq!(Block::new(block).has_short_way(&Default::default()), is_open);
     }
 }
 

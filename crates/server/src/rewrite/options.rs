@@ -115,7 +115,9 @@ impl OptionData {
             Self::ClientPort => request.client.port().to_be_bytes().to_vec(),
             Self::Protocol => match request.transport {
                 Transport::Udp => b"udp".to_vec(),
-                Transport::Tcp => b"tcp".to_vec(),
+                Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => {
+                    b"tcp".to_vec()
+                }
             },
             Self::ServerIp => address(request.local),
             Self::ServerPort => request.local.port().to_be_bytes().to_vec(),

@@ -82,7 +82,7 @@ fn loopback(port: u16) -> ListenAddr {
         ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
         scope: 0,
         port,
-        encrypted: false,
+        scheme: Scheme::Dns,
     }
 }
 

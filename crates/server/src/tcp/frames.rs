@@ -7,7 +7,7 @@ use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
-use super::connections::Share;
+use crate::connections::Share;
 
 /// Octets that most messages fit: room for these is not counted.
 const SMALL: usize = 512;

@@ -40,7 +40,7 @@ fn traced(table: &Arc<Table>, routing: &Routing, qname: &str, qtype: Rtype) -> T
         ip: None,
         scope: 0,
         port: 54,
-        encrypted: false,
+        scheme: crate::Scheme::Dns,
     };
     let inquiry = Inquiry {
         qname: name(qname),

@@ -8,6 +8,7 @@ use portolan_zone::Outgoing;
 
 use crate::transfer::Grant;
 use crate::transfer::Transfers;
+use crate::transfer::places::Place;
 use crate::tsig::Signing;
 
 /// The messages of a transfer that are still to be sent.
@@ -23,6 +24,18 @@ pub(crate) struct Sending {
     messages: Outgoing,
     /// Signs them.
     signing: Option<Signing>,
+}
+
+/// The messages of a transfer that has a place. It is counted when it is dropped.
+pub(crate) struct Messages {
+    /// Writes them.
+    sending: Box<Sending>,
+    /// The first, until it is taken.
+    first: Option<Vec<u8>>,
+    /// Whether all were taken.
+    is_whole: bool,
+    /// Its place.
+    _place: Place,
 }
 
 // === impl Sending ===
@@ -58,25 +71,37 @@ impl Sending {
         true
     }
 
-    /// Sends all messages, the first of which is at hand, as soon as there is a place.
-    /// `send` says whether one has been written.
-    pub(crate) async fn run(mut self, first: Vec<u8>, mut send: impl AsyncFnMut(&[u8]) -> bool) {
-        let transfers = Arc::clone(&self.transfers);
-        let Some(_place) = transfers.places.enter(self.client).await else {
-            return;
-        };
-        let mut message = first;
-        let result = loop {
-            if !send(&message).await {
-                break "aborted";
-            }
-            if !self.next(&mut message) {
-                break "ok";
-            }
-        };
-        let (apex, kind) = &self.labels;
-        transfers.count(apex, kind, result);
-        let (zone, client) = (apex, self.client);
+    /// All messages, the first of which is at hand, as soon as there is a place; `None` if
+    /// there will be none.
+    pub(crate) async fn begin(self: Box<Self>, first: Vec<u8>) -> Option<Messages> {
+        Some(Messages {
+            _place: self.transfers.places.enter(self.client).await?,
+            sending: self,
+            first: Some(first),
+            is_whole: false,
+        })
+    }
+}
+
+// === impl Messages ===
+
+impl Iterator for Messages {
+    type Item = Vec<u8>;
+
+    fn next(&mut self) -> Option<Vec<u8>> {
+        self.first.take().or_else(|| {
+            let mut message = Vec::new();
+            self.is_whole = !self.sending.next(&mut message);
+            (!self.is_whole).then_some(message)
+        })
+    }
+}
+
+impl Drop for Messages {
+    fn drop(&mut self) {
+        let result = if self.is_whole { "ok" } else { "aborted" };
+        let ((zone, kind), client) = (&self.sending.labels, self.sending.client);
+        self.sending.transfers.count(zone, kind, result);
         tracing::debug!(%zone, %client, kind, result, "zone handed over");
     }
 }

@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::Limits;
 use crate::clock::now;
-use crate::tcp::connections::Connections;
-use crate::tcp::connections::Held;
-use crate::tcp::connections::Kind;
+use crate::connections::Connections;
+use crate::connections::Held;
+use crate::connections::Kind;
 use crate::testing;
 
 #[tokio::test]

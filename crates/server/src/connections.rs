@@ -14,17 +14,18 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Families;
 use crate::Limits;
+use crate::ListenAddr;
 
 /// The open connections of all listeners.
 pub(crate) struct Connections {
     /// Bounds on them.
     limits: Limits,
     /// What is counted.
-    pub(super) families: Families,
+    pub(crate) families: Families,
     /// The connections by number.
     open: Mutex<Table>,
     /// What is held for all, those that are being closed as well.
-    pub(super) held: Held,
+    pub(crate) held: Held,
 }
 
 /// The connections by number, and the number that the last one got.
@@ -34,6 +35,8 @@ type Table = (u64, BTreeMap<u64, Open>);
 struct Open {
     /// Address of the client.
     client: IpAddr,
+    /// What it counts among, once that is known.
+    quota: Option<Quota>,
     /// When the last message was read.
     active: Instant,
     /// What is held for it.
@@ -42,9 +45,20 @@ struct Open {
     close: CancellationToken,
 }
 
+/// What a connection counts among, beside all connections.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Quota {
+    /// Its listener.
+    pub(crate) listener: ListenAddr,
+    /// How many that may have.
+    pub(crate) per_listener: usize,
+    /// Whether it is encrypted here.
+    pub(crate) is_encrypted: bool,
+}
+
 /// Octets that are held.
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(crate) struct Held {
     /// Of responses that clients have not taken yet.
     unsent: AtomicUsize,
     /// Of messages that clients have begun and not finished.
@@ -55,7 +69,7 @@ pub(super) struct Held {
 /// messages and does not finish them takes nothing from those who wait for
 /// responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// Responses that clients have not taken yet.
     Unsent,
     /// Messages that clients have begun and not finished.
@@ -63,7 +77,7 @@ pub(super) enum Kind {
 }
 
 /// Octets that are counted until it is dropped.
-pub(super) struct Share {
+pub(crate) struct Share {
     /// How many.
     octets: usize,
     /// Of what.
@@ -89,7 +103,7 @@ impl Connections {
 
     /// Notes a new connection. If there are too many, the one that has been
     /// silent longest is closed: of the same client if that one has too many.
-    pub(super) fn add(
+    pub(crate) fn add(
         &self,
         client: IpAddr,
         held: Arc<Held>,
@@ -98,23 +112,16 @@ impl Connections {
     ) -> u64 {
         let mut guard = self.lock();
         let (next, open) = &mut *guard;
-        let of_client = open.values().filter(|other| other.client == client).count();
-        let victim = if of_client >= self.limits.connections_per_client {
-            oldest(open.iter().filter(|(_, other)| other.client == client))
-        } else if open.len() >= self.limits.connections {
-            oldest(open.iter())
-        } else {
-            None
-        };
-        if let Some(victim) = victim.and_then(|number| open.remove(&number)) {
-            victim.close.cancel();
-            self.families.evicted.inc();
-        }
+        self.make_room(open, self.limits.connections_per_client, |other| {
+            other.client == client
+        });
+        self.make_room(open, self.limits.connections, |_| true);
         *next += 1;
         open.insert(
             *next,
             Open {
                 client,
+                quota: None,
                 active: now,
                 held,
                 close,
@@ -124,15 +131,66 @@ impl Connections {
         *next
     }
 
+    /// Notes whose a connection is, which a proxy may have had to tell, and makes room for it
+    /// in the same way among those that it counts among.
+    pub(crate) fn admit(&self, number: u64, client: IpAddr, quota: Quota) {
+        let mut guard = self.lock();
+        let open = &mut guard.1;
+        let Some(own) = open.remove(&number) else {
+            return;
+        };
+        let limits = &self.limits;
+        let is_encrypted = |other: &Open| other.quota.is_some_and(|quota| quota.is_encrypted);
+        if quota.is_encrypted {
+            self.make_room(open, limits.encrypted_per_client, |other| {
+                other.client == client && is_encrypted(other)
+            });
+            self.make_room(open, limits.encrypted, is_encrypted);
+        }
+        self.make_room(open, limits.connections_per_client, |other| {
+            other.client == client
+        });
+        self.make_room(open, quota.per_listener, |other| {
+            other.quota.is_some_and(|it| it.listener == quota.listener)
+        });
+        let quota = Some(quota);
+        open.insert(
+            number,
+            Open {
+                client,
+                quota,
+                ..own
+            },
+        );
+        self.count(open);
+    }
+
+    /// Closes the connection that has been silent longest among some, if they are `most`.
+    fn make_room(
+        &self,
+        open: &mut BTreeMap<u64, Open>,
+        most: usize,
+        is_among: impl Fn(&Open) -> bool,
+    ) {
+        if open.len() < most || open.values().filter(|other| is_among(other)).count() < most {
+            return;
+        }
+        let victim = oldest(open.iter().filter(|(_, other)| is_among(other)));
+        if let Some(victim) = victim.and_then(|number| open.remove(&number)) {
+            victim.close.cancel();
+            self.families.evicted.inc();
+        }
+    }
+
     /// Notes that a message was read.
-    pub(super) fn touch(&self, number: u64, now: Instant) {
+    pub(crate) fn touch(&self, number: u64, now: Instant) {
         if let Some(open) = self.lock().1.get_mut(&number) {
             open.active = now;
         }
     }
 
     /// Forgets a connection.
-    pub(super) fn remove(&self, number: u64) {
+    pub(crate) fn remove(&self, number: u64) {
         let mut guard = self.lock();
         guard.1.remove(&number);
         self.count(&guard.1);
@@ -160,7 +218,7 @@ impl Connections {
     }
 
     /// Whether more is held than may be, by those that are being closed as well.
-    pub(super) fn is_over(&self, kind: Kind) -> bool {
+    pub(crate) fn is_over(&self, kind: Kind) -> bool {
         self.held.of(kind).load(Ordering::Relaxed) > self.limit(kind)
     }
 
@@ -195,7 +253,7 @@ fn oldest<'a>(open: impl Iterator<Item = (&'a u64, &'a Open)>) -> Option<u64> {
 
 impl Held {
     /// Octets of one kind.
-    pub(super) fn of(&self, kind: Kind) -> &AtomicUsize {
+    pub(crate) fn of(&self, kind: Kind) -> &AtomicUsize {
         match kind {
             Kind::Unsent => &self.unsent,
             Kind::Unfinished => &self.unfinished,
@@ -207,7 +265,7 @@ impl Held {
 
 impl Share {
     /// Nothing yet, of a connection.
-    pub(super) fn new(kind: Kind, held: &Arc<Held>, connections: &Arc<Connections>) -> Self {
+    pub(crate) fn new(kind: Kind, held: &Arc<Held>, connections: &Arc<Connections>) -> Self {
         Self {
             octets: 0,
             kind,
@@ -217,7 +275,7 @@ impl Share {
     }
 
     /// Counts so many. If more are held than may be, connections are closed.
-    pub(super) fn set(&mut self, octets: usize) {
+    pub(crate) fn set(&mut self, octets: usize) {
         let before = std::mem::replace(&mut self.octets, octets);
         let (own, all) = (self.held.of(self.kind), self.connections.held.of(self.kind));
         if let Some(fewer) = before.checked_sub(octets) {

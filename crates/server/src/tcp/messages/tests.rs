@@ -1,13 +1,11 @@
-use super::*;
-use crate::testing;
+use std::sync::atomic::Ordering;
 
-#[test]
-fn errors_of_one_connection_do_not_make_the_listener_wait() {
-    assert!(is_about_one_connection(
-        &io::ErrorKind::ConnectionAborted.into()
-    ));
-    assert!(!is_about_one_connection(&io::Error::from_raw_os_error(24)));
-}
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::Limits;
+use crate::clock::now;
+use crate::testing;
 
 #[test]
 fn responses_that_nobody_takes_close_the_connection_with_most_of_them() {

@@ -1,0 +1,33 @@
+//! Caddy's data directory: `certificates/ISSUER/NAME/NAME.crt`, and `NAME.key` beside it.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+
+use crate::LoadError;
+
+/// The files of each certificate, chain and key, in the order of their names.
+pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, LoadError> {
+    // The volume of Caddy's image is one level above the data directory.
+    let below = data.join("caddy");
+    let data = if below.is_dir() { &below } else { data };
+    let mut files = Vec::new();
+    for issuer in directories(&data.join("certificates"))? {
+        for site in directories(&issuer)? {
+            let stem = site.join(site.file_name().unwrap_or_default());
+            files.push(["crt", "key"].map(|extension| stem.with_added_extension(extension)));
+        }
+    }
+    Ok(files)
+}
+
+/// The directories in one, sorted.
+fn directories(parent: &Path) -> Result<Vec<PathBuf>, LoadError> {
+    let paths: io::Result<Vec<_>> =
+        fs::read_dir(parent).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut paths = paths.map_err(|error| LoadError::Unreadable(parent.to_owned(), error))?;
+    paths.retain(|path| path.is_dir());
+    paths.sort();
+    Ok(paths)
+}

@@ -1,0 +1,41 @@
+//! Why a certificate cannot be loaded.
+
+use std::io;
+use std::path::PathBuf;
+
+use portolan_transport::CertificateError;
+
+/// A certificate cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum LoadError {
+    /// A file or a directory cannot be read.
+    #[error("{}: {}{}", .0.display(), .1, remedy(.1))]
+    Unreadable(PathBuf, io::Error),
+    /// The certificate or its key is refused.
+    #[error(transparent)]
+    Refused(#[from] CertificateError),
+    /// The names or times of the certificate cannot be read.
+    #[error("{}: the certificate is malformed: {}", .0.display(), .1)]
+    Malformed(PathBuf, x509_cert::der::Error),
+    /// A file is not Traefik's.
+    #[error("{}: not as Traefik writes its acme.json: {}", .0.display(), .1)]
+    NotTraefik(PathBuf, String),
+    /// The proxy has obtained none so far.
+    #[error("{}: no certificate is there yet", .0.display())]
+    Empty(PathBuf),
+    /// The system gives no randomness.
+    #[error("no certificate can be made: {0}")]
+    Unmade(rcgen::Error),
+}
+
+/// What to do about a file that cannot be read, where that is not plain.
+fn remedy(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            ": let the server's user read it, or start the server with --user root"
+        }
+        io::ErrorKind::IsADirectory => ": a mount makes one where its source does not exist",
+        _ => "",
+    }
+}

@@ -1,0 +1,126 @@
+//! What makes clients refuse a certificate.
+
+use std::time::Duration;
+use std::time::SystemTime;
+
+use humantime::format_rfc3339_seconds;
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::SignatureAlgorithm;
+use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::UnixTime;
+use tokio_rustls::rustls::server::ParsedCertificate;
+
+use crate::Certificate;
+
+/// What makes clients refuse a certificate. The text follows its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+#[non_exhaustive]
+pub enum Flaw {
+    /// Its time is over.
+    #[error("expired at {}: all clients that check certificates refuse it", format_rfc3339_seconds(*.0))]
+    Expired(SystemTime),
+    /// Its time has not begun.
+    #[error("is valid from {}: until then all clients that check certificates refuse it", format_rfc3339_seconds(*.0))]
+    Early(SystemTime),
+    /// Less than a tenth of its time is left.
+    #[error("expires at {}: see that it is renewed", format_rfc3339_seconds(*.0))]
+    Expiring(SystemTime),
+    /// It has a common name at most.
+    #[error("has no subjectAltName: phones and browsers refuse it")]
+    Nameless,
+    /// It is issued for too long.
+    #[error("is issued for more than 825 days: iOS and macOS refuse it")]
+    TooLong,
+    /// Its key is of a kind that few clients know.
+    #[error("has an Ed25519 key: browsers refuse it; take P-256")]
+    Ed25519,
+    /// Its chain leads to no authority of the system.
+    #[error(
+        "leads to no authority that this system trusts: Android with a typed name refuses it, \
+         other clients need its root installed; if it is from a public authority, name the file \
+         with the full chain"
+    )]
+    Untrusted,
+}
+
+// === impl Flaw ===
+
+impl Flaw {
+    /// All flaws of a certificate; who vouches for it is left open without `authorities`.
+    pub fn all(
+        certificate: &Certificate,
+        authorities: Option<&RootCertStore>,
+        now: SystemTime,
+    ) -> Vec<Self> {
+        let is_nameless = certificate.names.is_empty() && certificate.addresses.is_empty();
+        let is_untrusted = certificate.validity.contains(&now)
+            && authorities.is_some_and(|authorities| !is_trusted(certificate, authorities, now));
+        let algorithm = certificate.key.key.algorithm();
+        let flaws = [
+            Self::of_time(certificate, now),
+            is_nameless.then_some(Self::Nameless),
+            (certificate.lifetime() > APPLE_LIFETIME).then_some(Self::TooLong),
+            (algorithm == SignatureAlgorithm::ED25519).then_some(Self::Ed25519),
+            is_untrusted.then_some(Self::Untrusted),
+        ];
+        flaws.into_iter().flatten().collect()
+    }
+
+    /// What is wrong with a certificate at this time.
+    pub(crate) fn of_time(certificate: &Certificate, now: SystemTime) -> Option<Self> {
+        let validity = &certificate.validity;
+        if now >= validity.end {
+            Some(Self::Expired(validity.end))
+        } else if now < validity.start {
+            Some(Self::Early(validity.start))
+        } else {
+            let is_late = certificate.left(now) < certificate.lifetime() / 10;
+            is_late.then_some(Self::Expiring(validity.end))
+        }
+    }
+}
+
+/// Whether the chain of a certificate leads to one of the authorities.
+fn is_trusted(certificate: &Certificate, authorities: &RootCertStore, now: SystemTime) -> bool {
+    let Some((leaf, between)) = certificate.key.cert.split_first() else {
+        return false;
+    };
+    let now = now
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    let now = UnixTime::since_unix_epoch(now);
+    let algorithms = ring::default_provider()
+        .signature_verification_algorithms
+        .all;
+    ParsedCertificate::try_from(leaf).is_ok_and(|leaf| {
+        verify_server_cert_signed_by_trust_anchor(&leaf, authorities, between, now, algorithms)
+            .is_ok()
+    })
+}
+
+/// The longest time for which Apple's systems let a private authority issue.
+const APPLE_LIFETIME: Duration = Duration::from_hours(825 * 24);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Origin;
+    use crate::Store;
+
+    #[test]
+    fn the_last_tenth_of_its_time_is_a_flaw() {
+        let certificate = Store::load(Origin::SelfSigned).0.certificates().remove(0);
+        let (start, end) = (certificate.validity.start, certificate.validity.end);
+        let (tenth, second) = (certificate.lifetime() / 10, Duration::from_secs(1));
+        for (now, expected) in [
+            (start - second, Some(Flaw::Early(start))),
+            (start, None),
+            (end - tenth, None),
+            (end - tenth + second, Some(Flaw::Expiring(end))),
+            (end, Some(Flaw::Expired(end))),
+        ] {
+            assert_eq!(Flaw::of_time(&certificate, now), expected);
+        }
+    }
+}

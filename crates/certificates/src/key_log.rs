@@ -1,0 +1,37 @@
+//! The secrets of connections in a file, for Wireshark (`SSLKEYLOGFILE`).
+
+use std::fs::File;
+use std::io;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use tokio_rustls::rustls::KeyLog;
+
+/// A file that secrets are appended to.
+#[derive(Debug)]
+pub struct KeyFile(File);
+
+// === impl KeyFile ===
+
+impl KeyFile {
+    /// Opens it, or makes it for its owner alone.
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        File::options()
+            .create(true)
+            .append(true)
+            .mode(0o600)
+            .open(path)
+            .map(Self)
+    }
+}
+
+impl KeyLog for KeyFile {
+    fn log(&self, label: &str, client_random: &[u8], secret: &[u8]) {
+        let hex =
+            |octets: &[u8]| -> String { octets.iter().map(|it| format!("{it:02x}")).collect() };
+        let line = format!("{label} {} {}\n", hex(client_random), hex(secret));
+        // A full disk is no reason to fail a handshake.
+        drop((&self.0).write_all(line.as_bytes()));
+    }
+}

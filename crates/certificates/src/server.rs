@@ -1,0 +1,164 @@
+//! TLS for those who connect: which certificate each of them is shown.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use tokio_rustls::rustls;
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::ring::kx_group;
+use tokio_rustls::rustls::server::ClientHello;
+use tokio_rustls::rustls::server::ResolvesServerCert;
+use tokio_rustls::rustls::server::VerifierBuilderError;
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::sign::CertifiedKey;
+
+use crate::Certificate;
+use crate::Store;
+use crate::key_log::KeyFile;
+
+/// TLS of a listener.
+#[derive(Debug)]
+pub struct ServerTls {
+    /// The certificates, in the order of the configuration.
+    stores: Arc<[Arc<Store>]>,
+    /// What all connections have in common.
+    config: ServerConfig,
+}
+
+/// Clients that show a certificate.
+#[derive(Debug)]
+pub struct ClientAuth {
+    /// Who vouches for them.
+    pub authorities: RootCertStore,
+    /// Whether those without one are served as well.
+    pub is_optional: bool,
+}
+
+/// TLS cannot be set up.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SetupError {
+    /// The system gives no randomness.
+    #[error(transparent)]
+    Refused(#[from] rustls::Error),
+    /// Nobody vouches for clients.
+    #[error("clients cannot be verified")]
+    Unverifiable(#[from] VerifierBuilderError),
+}
+
+/// Chooses the certificate of one connection.
+#[derive(Debug)]
+struct Resolver {
+    /// The certificates.
+    stores: Arc<[Arc<Store>]>,
+    /// The address that the client has connected to, which rustls does not know.
+    address: Option<IpAddr>,
+}
+
+// === impl ServerTls ===
+
+impl ServerTls {
+    /// TLS with the certificates of some stores.
+    ///
+    /// # Errors
+    ///
+    /// [`SetupError`].
+    pub fn new(stores: Vec<Arc<Store>>, clients: Option<ClientAuth>) -> Result<Self, SetupError> {
+        let provider = Arc::new(CryptoProvider {
+            // Clients send a share of one of these at once: any other costs a round trip.
+            kx_groups: vec![kx_group::X25519, kx_group::SECP256R1],
+            ..ring::default_provider()
+        });
+        let verifier = match clients {
+            None => WebPkiClientVerifier::no_client_auth(),
+            Some(ClientAuth {
+                authorities,
+                is_optional,
+            }) => {
+                let (authorities, provider) = (Arc::new(authorities), Arc::clone(&provider));
+                let verifier = WebPkiClientVerifier::builder_with_provider(authorities, provider);
+                match is_optional {
+                    true => verifier.allow_unauthenticated().build()?,
+                    false => verifier.build()?,
+                }
+            }
+        };
+        let stores: Arc<[_]> = stores.into();
+        let resolver = Resolver {
+            stores: Arc::clone(&stores),
+            address: None,
+        };
+        let mut config = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_client_cert_verifier(verifier)
+            .with_cert_resolver(Arc::new(resolver));
+        // Phones connect anew for nearly every question: a ticket spares them a signature, and
+        // this server the memory of who they were. Its keys change every six hours.
+        config.ticketer = ring::Ticketer::new()?;
+        // RFC 9250 §7.1: early data can be replayed, to learn what was asked.
+        config.max_early_data_size = 0;
+        Ok(Self { stores, config })
+    }
+
+    /// Appends the secrets of each connection to a file.
+    pub fn log_keys(&mut self, file: Arc<KeyFile>) {
+        self.config.key_log = file;
+    }
+
+    /// TLS for a client that has connected to `address`. If it names protocols (ALPN), one
+    /// has to be among `protocols`.
+    pub fn config(&self, address: IpAddr, protocols: &[&str]) -> Arc<ServerConfig> {
+        let mut config = self.config.clone();
+        config.alpn_protocols = protocols
+            .iter()
+            .map(|name| name.as_bytes().to_vec())
+            .collect();
+        config.cert_resolver = Arc::new(Resolver {
+            stores: Arc::clone(&self.stores),
+            address: Some(address),
+        });
+        Arc::new(config)
+    }
+
+    /// The certificate that a client is shown which asks for `name` at `address`.
+    pub fn certificate(
+        &self,
+        name: Option<&str>,
+        address: Option<IpAddr>,
+    ) -> Option<Arc<Certificate>> {
+        choose(&self.stores, name, address)
+    }
+}
+
+// === impl Resolver ===
+
+impl ResolvesServerCert for Resolver {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let chosen = choose(&self.stores, hello.server_name(), self.address)?;
+        Some(Arc::clone(&chosen.key))
+    }
+}
+
+/// The certificate with the name, else one with the address, else the first. Among equals a
+/// valid one is preferred: proxies keep those of an issuer that they have left.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "rustls asks without telling the time"
+)]
+fn choose(
+    stores: &[Arc<Store>],
+    name: Option<&str>,
+    address: Option<IpAddr>,
+) -> Option<Arc<Certificate>> {
+    let now = SystemTime::now();
+    let certificates = stores.iter().flat_map(|store| store.certificates());
+    certificates.min_by_key(|certificate| {
+        let has_name = name.is_some_and(|name| certificate.has_name(name));
+        let fits = has_name || address.is_some_and(|address| certificate.has_address(address));
+        (!has_name, !fits, !certificate.validity.contains(&now))
+    })
+}

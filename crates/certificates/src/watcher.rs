@@ -1,0 +1,201 @@
+//! Follows the files of all stores, and the time that their certificates have left.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::Once;
+use std::sync::PoisonError;
+use std::sync::Weak;
+use std::time::Duration;
+use std::time::SystemTime;
+
+use prometheus::GaugeVec;
+use prometheus::Opts;
+use prometheus::Registry;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::error;
+use tracing::info;
+use tracing::warn;
+
+use crate::Certificate;
+use crate::Flaw;
+use crate::KeyFile;
+use crate::LoadError;
+use crate::Origin;
+use crate::Store;
+
+/// Follows stores for as long as somebody uses them. A store outlives a reload, by which time
+/// its files may be closed to the process.
+#[derive(Debug)]
+pub struct Watcher {
+    /// The stores.
+    stores: Mutex<Vec<Weak<Store>>>,
+    /// The files of `keylog`, which outlive a reload for the same reason.
+    key_files: Mutex<BTreeMap<PathBuf, Weak<KeyFile>>>,
+    /// The flaw that was logged last, by label of the certificate.
+    logged: Mutex<BTreeMap<String, Option<Flaw>>>,
+    /// `portolan_tls_certificate_expiry_seconds`
+    expiry: GaugeVec,
+    /// Starts the task with the first store.
+    start: Once,
+    /// Where it runs.
+    tasks: TaskTracker,
+    /// Ends it.
+    stop: CancellationToken,
+}
+
+// === impl Watcher ===
+
+impl Watcher {
+    /// Follows nothing yet.
+    ///
+    /// # Errors
+    ///
+    /// If its metric is registered already.
+    pub fn new(
+        registry: &Registry,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> prometheus::Result<Arc<Self>> {
+        let opts = Opts::new(
+            "portolan_tls_certificate_expiry_seconds",
+            "Time until a certificate expires; 0 once it has.",
+        );
+        let expiry = GaugeVec::new(opts, &["name"])?;
+        registry.register(Box::new(expiry.clone()))?;
+        Ok(Arc::new(Self {
+            stores: Mutex::default(),
+            key_files: Mutex::default(),
+            logged: Mutex::default(),
+            expiry,
+            start: Once::new(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        }))
+    }
+
+    /// The store of an origin, which is followed from now on.
+    ///
+    /// # Errors
+    ///
+    /// If it has no certificate, and is not [that of a proxy](Origin::is_proxy).
+    pub fn follow(self: &Arc<Self>, origin: Origin) -> Result<Arc<Store>, LoadError> {
+        if let Some(known) = self.stores().into_iter().find(|it| *it.origin() == origin) {
+            return Ok(known);
+        }
+        let (store, errors) = Store::load(origin);
+        for error in errors {
+            if !store.origin().is_proxy() {
+                return Err(error);
+            }
+            warn!(plugin = "tls", %error, "waiting for a certificate");
+        }
+        let store = Arc::new(store);
+        lock(&self.stores).push(Arc::downgrade(&store));
+        self.start.call_once(|| {
+            let task = Arc::clone(self).run();
+            self.tasks
+                .spawn(self.stop.clone().run_until_cancelled_owned(task));
+        });
+        Ok(store)
+    }
+
+    /// The file for the secrets of connections at a path.
+    ///
+    /// # Errors
+    ///
+    /// If it is not open, and cannot be opened.
+    pub fn key_file(&self, path: &Path) -> io::Result<Arc<KeyFile>> {
+        let mut files = lock(&self.key_files);
+        files.retain(|_, file| file.strong_count() > 0);
+        let file = match files.get(path).and_then(Weak::upgrade) {
+            Some(file) => file,
+            None => Arc::new(KeyFile::open(path)?),
+        };
+        files.insert(path.to_owned(), Arc::downgrade(&file));
+        Ok(file)
+    }
+
+    /// Looks again and again.
+    #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+    async fn run(self: Arc<Self>) {
+        loop {
+            sleep(INTERVAL).await;
+            let watcher = Arc::clone(&self);
+            // The panic hook has logged what went wrong.
+            drop(spawn_blocking(move || watcher.look(SystemTime::now())).await);
+        }
+    }
+
+    /// Takes what is new in the files.
+    fn look(&self, now: SystemTime) {
+        let mut certificates = Vec::new();
+        for store in self.stores() {
+            let refreshed = store.refresh();
+            for certificate in refreshed.renewed {
+                info!(
+                    plugin = "tls",
+                    name = certificate.label(),
+                    "certificate renewed"
+                );
+            }
+            for error in refreshed.errors {
+                error!(plugin = "tls", %error, "cannot load a certificate, keeping the last");
+            }
+            certificates.extend(store.certificates());
+        }
+        // Of several with one label the one counts that lasts longest.
+        certificates.sort_by_key(|certificate| certificate.validity.end);
+        self.report(
+            &certificates
+                .into_iter()
+                .map(|it| (it.label(), it))
+                .collect(),
+            now,
+        );
+    }
+
+    /// Tells the metric how long certificates last, and the log once if that is short.
+    fn report(&self, certificates: &BTreeMap<String, Arc<Certificate>>, now: SystemTime) {
+        let mut logged = lock(&self.logged);
+        for (gone, _) in logged.extract_if(.., |name, _| !certificates.contains_key(name)) {
+            drop(self.expiry.remove_label_values(&[gone]));
+        }
+        for (name, certificate) in certificates {
+            let left = certificate.left(now).as_secs_f64().floor();
+            self.expiry.with_label_values(&[name]).set(left);
+            let flaw = Flaw::of_time(certificate, now);
+            let is_new = logged.insert(name.clone(), flaw) != Some(flaw);
+            match flaw.filter(|_| is_new) {
+                Some(reason @ Flaw::Expiring(_)) => {
+                    warn!(plugin = "tls", name, %reason, "certificate expires soon");
+                }
+                Some(reason) => error!(plugin = "tls", name, %reason, "certificate is not valid"),
+                None => {}
+            }
+        }
+    }
+
+    /// The stores that are in use.
+    fn stores(&self) -> Vec<Arc<Store>> {
+        let mut stores = lock(&self.stores);
+        stores.retain(|store| store.strong_count() > 0);
+        stores.iter().filter_map(Weak::upgrade).collect()
+    }
+}
+
+/// Takes a lock. A panic elsewhere leaves the lists as good as they were.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// How often files are looked at. Certificates are renewed by links, by renaming and in
+/// place, on mounts that notify nobody.
+const INTERVAL: Duration = Duration::from_millis(500);

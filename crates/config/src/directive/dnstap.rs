@@ -1,0 +1,159 @@
+//! `dnstap`: queries and responses for a collector.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use crate::address::ListenAddress;
+use crate::diagnostic::ConfigError;
+use crate::form::Form;
+use crate::form::Missing;
+use crate::form::Part;
+use crate::form::Property;
+use crate::form::Shape;
+use crate::position::Located;
+use crate::scope::Scope;
+use crate::token::Directive;
+use crate::words::Words;
+use crate::words::parse_integer;
+
+/// How it is written.
+pub(crate) const FORM: Form = Form::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
+    .shaped(Shape::Tables)
+    .arguments(&[
+        Part::word("endpoint"),
+        Part::flag("full"),
+        Part::word("buffer").or(Missing::Default("1")),
+        Part::word("queue"),
+    ])
+    .properties(&[
+        Property::word("identity TEXT"),
+        Property::word("version TEXT"),
+        Property::word("extra TEXT"),
+    ]);
+
+/// Who is told of queries, and what.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dnstap {
+    /// Where messages go.
+    pub endpoint: DnstapEndpoint,
+    /// Whether they include the queries and responses themselves.
+    pub full: bool,
+    /// Most octets that wait. Default 1 MiB.
+    pub buffer: usize,
+    /// The name of the server; `None` for that of the host.
+    pub identity: Option<String>,
+    /// Its version; `None` for the true one.
+    pub version: Option<String>,
+    /// Any text.
+    pub extra: String,
+}
+
+/// Where messages go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DnstapEndpoint {
+    /// To a Unix socket.
+    Unix(PathBuf),
+    /// Over TCP.
+    Tcp(ListenAddress),
+    /// Over TLS.
+    Tls(ListenAddress),
+    /// Into a file.
+    File(PathBuf),
+}
+
+/// Reads the occurrences of `dnstap`.
+pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Dnstap>> {
+    written
+        .iter()
+        .filter_map(|directive| read(scope, directive))
+        .collect()
+}
+
+/// What it does.
+pub(crate) fn note(dnstap: &Dnstap) -> String {
+    format!("tells {}", dnstap.endpoint)
+}
+
+// === impl DnstapEndpoint ===
+
+impl fmt::Display for DnstapEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unix(path) => write!(f, "unix://{}", path.display()),
+            Self::Tcp(address) => write!(f, "tcp://{address}"),
+            Self::Tls(address) => write!(f, "tls://{address}"),
+            Self::File(path) => write!(f, "file://{}", path.display()),
+        }
+    }
+}
+
+/// Reads one occurrence.
+fn read(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Dnstap>> {
+    let read = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
+    let mut dnstap = scope.sink.keep(read)?;
+    scope.properties(directive, |words, _| {
+        match words.current().text.as_str() {
+            "identity" => dnstap.identity = Some(words.expect()?.text.clone()),
+            "version" => dnstap.version = Some(words.expect()?.text.clone()),
+            "extra" => dnstap.extra.clone_from(&words.expect()?.text),
+            "skipverify" | "tls" => return Err(words.error(VERIFIED)),
+            _ => return Err(words.unknown_property()),
+        }
+        words.end()
+    });
+    Some(Located::new(dnstap, &directive.name.position))
+}
+
+/// Reads the arguments.
+fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<Dnstap, ConfigError> {
+    let endpoint =
+        read_endpoint(&words.expect()?.text, scope).map_err(|error| words.error(error))?;
+    let full = words.peek().is_some_and(|it| it.text == "full") && words.take().is_some();
+    let mut number = || {
+        let Some(token) = words.take() else {
+            return Ok(1);
+        };
+        let number = parse_integer(&token.text).and_then(|it| usize::try_from(it).ok());
+        let wrong = || {
+            words.error(format!(
+                "'{}' is neither 'full' nor a number from 1 to 4096",
+                token.text
+            ))
+        };
+        number
+            .filter(|it| (1..=4096).contains(it))
+            .ok_or_else(wrong)
+    };
+    // CoreDNS has a queue before its buffer; here the buffer is the only bound.
+    let (mebibytes, _queue) = (number()?, number()?);
+    words.end()?;
+    Ok(Dnstap {
+        endpoint,
+        full,
+        buffer: mebibytes << 20,
+        identity: None,
+        version: None,
+        extra: String::new(),
+    })
+}
+
+/// Reads an endpoint.
+fn read_endpoint(text: &str, scope: &Scope<'_>) -> Result<DnstapEndpoint, String> {
+    let address = |text| ListenAddress::parse(text).map_err(|error| error.to_string());
+    match text.split_once("://").unwrap_or(("unix", text)) {
+        _ if text == "listen" => Err(
+            "'listen' is not supported: let the collector listen, and name its socket".to_owned(),
+        ),
+        ("unix", path) if !path.is_empty() => Ok(DnstapEndpoint::Unix(scope.path(path))),
+        ("file", path) if !path.is_empty() => Ok(DnstapEndpoint::File(scope.path(path))),
+        ("tcp", rest) => address(rest).map(DnstapEndpoint::Tcp),
+        ("tls", rest) => address(rest).map(DnstapEndpoint::Tls),
+        _ => Err(format!(
+            "'{text}' is no endpoint: unix://PATH, tcp://HOST:PORT, tls://HOST:PORT or file://PATH"
+        )),
+    }
+}
+
+/// What is said of CoreDNS's properties about TLS.
+const VERIFIED: &str = "a collector is verified by the authorities of the system: leave this line \
+                        out, and name a private authority in SSL_CERT_FILE";

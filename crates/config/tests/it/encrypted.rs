@@ -1,0 +1,109 @@
+//! Encrypted listeners, proxies in front of them, and dnstap.
+
+use portolan_config::Scheme;
+
+use crate::support::assert_refused;
+use crate::support::assert_warned;
+use crate::support::load;
+
+#[test]
+fn tls_and_quic_share_their_port() {
+    let loaded = load("tls://. quic://. https://. {\n tls self\n whoami\n}").unwrap();
+    let keys = loaded.config.blocks[0].keys.iter();
+    let ports: Vec<_> = keys.map(|key| (key.scheme, key.port)).collect();
+    assert_eq!(
+        ports,
+        [
+            (Scheme::Tls, 853),
+            (Scheme::Quic, 853),
+            (Scheme::Https, 443)
+        ]
+    );
+    assert_eq!(loaded.warnings, []);
+}
+
+#[test]
+fn mistakes_are_told_with_their_remedy() {
+    for (keys, lines, told) in [
+        ("https://.", "", "DNS over HTTPS needs a certificate"),
+        (
+            "tls://.",
+            "tls self\n whoami\n}\ntls://a.org {\n tls a b c {\n client_auth require_and_verify\n}",
+            "has no effect on port 853",
+        ),
+        ("quic://.", "tls off", "no QUIC without TLS"),
+        (
+            "quic://.:53 .",
+            "tls self",
+            "port 53 cannot be for dns:// here and for quic://",
+        ),
+        (
+            "quic://. tls://. https://.:853",
+            "tls self",
+            "https:// here and for tls://",
+        ),
+        ("tls://. tls://.", "tls self", "cannot serve tls://.:853"),
+        ("tls://.", "tls", "write 'tls CERTIFICATE KEY'"),
+        (
+            "tls://.",
+            "tls {\n acme example.org\n}",
+            "write 'traefik FILE'",
+        ),
+        ("tls://.", "tls off {\n caddy /data\n}", "remove 'off'"),
+        (
+            "tls://.",
+            "tls self {\n designated 192.0.2.1\n}",
+            "is no name of a server",
+        ),
+        (
+            "tls://.",
+            "tls self {\n designated a.org b\n}",
+            "'b' is no address",
+        ),
+        (
+            ".",
+            "proxyproto {\n default trust\n}",
+            "use, ignore, reject or skip",
+        ),
+        (".", "quic {\n max_streams 5000\n}", "4096 at most"),
+        (".", "dnstap udp://192.0.2.1:6000", "is no endpoint"),
+        (".", "dnstap tap.sock ful", "neither 'full' nor a number"),
+    ] {
+        assert_refused(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[told]);
+    }
+}
+
+#[test]
+fn what_is_unsafe_or_without_effect_is_doubted() {
+    for (keys, lines, told) in [
+        (
+            "https://.",
+            "tls off",
+            "the address of the proxy, and its rights",
+        ),
+        (".", "proxyproto", "write 'allow RANGE'"),
+        (
+            ".",
+            "proxyproto {\n default use\n}",
+            "anybody can claim any address",
+        ),
+        (
+            "tls://.",
+            "tls self {\n client_auth require_and_verify\n}",
+            "write 'client_ca FILE'",
+        ),
+        (".", "https", "write 'https://.' beside"),
+        (
+            "tls://.",
+            "tls self {\n keylog keys\n}",
+            "can decrypt all queries",
+        ),
+        (
+            "tls://.",
+            "tls self\n whoami\n}\ntls://a.org {\n tls a b",
+            "has no effect on port 853",
+        ),
+    ] {
+        assert_warned(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[told]);
+    }
+}

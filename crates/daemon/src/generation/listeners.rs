@@ -1,0 +1,149 @@
+//! The listeners of a configuration. Of the blocks that share one, the first that has a
+//! directive about it decides.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use portolan_certificates::Watcher;
+use portolan_config::{self as config, Config, Located, ServerBlock};
+use portolan_forward::Clients;
+use portolan_proto::Name;
+use portolan_server::{
+    Discovery, ListenAddr, ListenerSettings, Proxies, ProxyPolicy, Routing, Scheme, SocketOptions,
+    Stage,
+};
+
+use crate::place::Place;
+use crate::{addresses, tls, translate};
+
+/// The listeners of a configuration.
+#[derive(Default)]
+pub(super) struct Listeners {
+    /// The sockets and settings of each.
+    settings: BTreeMap<ListenAddr, (SocketOptions, ListenerSettings)>,
+    /// Tells clients of the encrypted ones; `None` if there are none.
+    discovery: Option<Arc<Discovery>>,
+}
+
+// === impl Listeners ===
+
+impl Listeners {
+    /// Those of a configuration, whose certificates `watcher` follows.
+    pub(super) fn new(config: &Config, watcher: &Arc<Watcher>) -> anyhow::Result<Self> {
+        let mut listeners = Self::default();
+        let mut designated = Vec::new();
+        for (addr, blocks) in blocks_by_listener(config)? {
+            let mut settings = settings(addr.scheme, &blocks);
+            if addr.scheme != Scheme::Dns {
+                let directive = first(&blocks, |block| &block.tls).with_context(|| {
+                    let label = addr.label();
+                    format!("no block on {label} has a certificate: write 'tls CERTIFICATE KEY' into one")
+                })?;
+                let place = || Place::of("tls", directive).to_string();
+                settings.tls = tls::serve(directive, watcher).with_context(place)?;
+                let tls = settings.tls.as_ref().filter(|_| serves_root(addr, &blocks));
+                designated.extend(tls.and_then(|tls| tls::designated(directive, addr, tls)));
+            }
+            let sockets = first(&blocks, |block| &block.multisocket);
+            let sockets = sockets
+                .map(|it| translate::sockets(it.value))
+                .unwrap_or_default();
+            listeners.settings.insert(addr, (sockets, settings));
+        }
+        let is_encrypted = listeners
+            .settings
+            .keys()
+            .any(|addr| addr.scheme != Scheme::Dns);
+        listeners.discovery = is_encrypted.then(|| Arc::new(Discovery::new(designated)));
+        Ok(listeners)
+    }
+
+    /// The stages of a block for `zones`, behind discovery if that is for it to answer.
+    pub(super) fn with_discovery(
+        &self,
+        zones: &[Name],
+        stages: &[Arc<dyn Stage>],
+    ) -> Vec<Arc<dyn Stage>> {
+        let discovery = self
+            .discovery
+            .clone()
+            .filter(|_| zones.iter().any(Name::is_root));
+        let discovery = discovery.map(|stage| stage as Arc<dyn Stage>);
+        discovery
+            .into_iter()
+            .chain(stages.iter().cloned())
+            .collect()
+    }
+
+    /// Gives the routing of a listener its sockets and settings.
+    pub(super) fn equip(&mut self, addr: ListenAddr, routing: Routing) -> anyhow::Result<Routing> {
+        let changed = || format!("{addr} has come while the configuration was read: try again");
+        let (sockets, settings) = self.settings.remove(&addr).with_context(changed)?;
+        Ok(routing.on(sockets).with_settings(settings))
+    }
+}
+
+/// The blocks of each listener, in the order of the text.
+fn blocks_by_listener(config: &Config) -> anyhow::Result<BTreeMap<ListenAddr, Vec<&ServerBlock>>> {
+    let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for block in &config.blocks {
+        for key in &block.keys {
+            for addr in addresses::listeners(&block.bind, key.scheme, key.port)?.into_keys() {
+                listeners.entry(addr).or_default().push(&block.value);
+            }
+        }
+    }
+    Ok(listeners)
+}
+
+/// Whether a listener takes queries for all names, as a client expects of its resolver.
+fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
+    let mut keys = blocks.iter().flat_map(|block| &block.keys);
+    keys.any(|key| {
+        key.port == addr.port
+            && key.scheme.as_str() == addr.scheme.as_str()
+            && key.zones.iter().any(Name::is_root)
+    })
+}
+
+/// The settings of a listener, but for TLS.
+fn settings(scheme: Scheme, blocks: &[&ServerBlock]) -> ListenerSettings {
+    let timeouts = first(blocks, |block| &block.timeouts);
+    let https = first(blocks, |block| &block.https)
+        .map(|it| it.value)
+        .unwrap_or_default();
+    ListenerSettings {
+        timeouts: timeouts
+            .map(|it| translate::timeouts(it.value))
+            .unwrap_or_default(),
+        tls: None,
+        proxies: first(blocks, |block| &block.proxyproto).map(|it| proxies(it)),
+        max_connections: https.max_connections.filter(|_| scheme == Scheme::Https),
+        max_streams: first(blocks, |block| &block.quic).and_then(|it| it.max_streams),
+    }
+}
+
+/// A directive of the first block that has it.
+fn first<'b, T>(
+    blocks: &[&'b ServerBlock],
+    directive: fn(&ServerBlock) -> &Option<Located<T>>,
+) -> Option<&'b Located<T>> {
+    blocks.iter().find_map(|block| directive(block).as_ref())
+}
+
+/// Who may tell the addresses of clients.
+fn proxies(directive: &config::ProxyProto) -> Proxies {
+    Proxies {
+        allowed: match directive.allow.as_slice() {
+            [] => Clients::default(),
+            ranges => ranges.iter().copied().collect(),
+        },
+        others: match directive.default {
+            config::ProxyPolicy::Use => ProxyPolicy::Use,
+            config::ProxyPolicy::Ignore => ProxyPolicy::Ignore,
+            config::ProxyPolicy::Reject => ProxyPolicy::Reject,
+            config::ProxyPolicy::Skip => ProxyPolicy::Skip,
+        },
+    }
+}

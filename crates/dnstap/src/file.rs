@@ -1,0 +1,158 @@
+//! A stream of frames in a file.
+
+use std::fs;
+use std::fs::File;
+use std::io;
+use std::io::BufReader;
+use std::io::Read as _;
+use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::path::PathBuf;
+
+use crate::frame::Control;
+
+/// A file that frames are appended to.
+#[derive(Debug)]
+pub(crate) struct FrameFile {
+    /// Its name.
+    path: PathBuf,
+    /// The file.
+    file: File,
+    /// Where its last whole frame ends; `None` until it has been read.
+    end: Option<u64>,
+}
+
+// === impl FrameFile ===
+
+impl FrameFile {
+    /// Opens a file, or makes it. One that holds anything else than dnstap is refused.
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        let file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(path)?;
+        let (start, mut found) = (Control::Start.encode(), Vec::new());
+        let is_file = file.metadata()?.is_file();
+        if is_file {
+            (&file).take(start.len() as u64).read_to_end(&mut found)?;
+        }
+        if !is_file || !start.starts_with(&found) {
+            return Err(io::Error::other("not a file of dnstap: name another one"));
+        }
+        // Two writers would cut off each other's frames. Not every file system has locks.
+        if let Err(fs::TryLockError::WouldBlock) = file.try_lock() {
+            return Err(io::Error::other(
+                "another dnstap writes to it: name another file",
+            ));
+        }
+        Ok(Self {
+            path: path.to_owned(),
+            file,
+            end: None,
+        })
+    }
+
+    /// Appends frames. A file that was moved away or emptied, as logrotate does, begins anew.
+    pub(crate) fn write(&mut self, frames: &[u8]) -> io::Result<()> {
+        let is_moved = match fs::metadata(&self.path) {
+            Ok(named) => named.ino() != self.file.metadata()?.ino(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        if is_moved {
+            *self = Self::open(&self.path)?;
+        }
+        let length = self.file.metadata()?.len();
+        let mut end = match self.end {
+            Some(end) if end <= length => end,
+            _ => self.find_end(length)?,
+        };
+        // Readers end at a STOP, and at half a frame.
+        if end < length {
+            self.file.set_len(end)?;
+        }
+        self.end = Some(end);
+        let start = if end == 0 {
+            Control::Start.encode()
+        } else {
+            Vec::new()
+        };
+        for octets in [&start, frames] {
+            self.file.write_all(octets)?;
+            end += octets.len() as u64;
+        }
+        self.end = Some(end);
+        Ok(())
+    }
+
+    /// Where the last whole data frame ends.
+    fn find_end(&self, length: u64) -> io::Result<u64> {
+        let mut end = Control::Start.encode().len() as u64;
+        if length < end {
+            return Ok(0);
+        }
+        let mut reader = BufReader::new(&self.file);
+        io::Seek::seek(&mut reader, io::SeekFrom::Start(end))?;
+        while end + 4 <= length {
+            let mut size = [0; 4];
+            reader.read_exact(&mut size)?;
+            let size = u32::from_be_bytes(size);
+            let next = end + 4 + u64::from(size);
+            if size == 0 || next > length {
+                break;
+            }
+            reader.seek_relative(size.into())?;
+            end = next;
+        }
+        Ok(end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A data frame.
+    const FRAME: &[u8] = b"\0\0\0\x02hi";
+
+    #[test]
+    fn a_file_goes_on_behind_its_last_whole_frame() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for tail in [&[][..], &Control::Stop.encode(), b"\0\0", &FRAME[..5]] {
+            fs::write(&file, [&stream(1), tail].concat()).unwrap();
+            FrameFile::open(file.path()).unwrap().write(FRAME).unwrap();
+            assert_eq!(fs::read(&file).unwrap(), stream(2), "{tail:?}");
+        }
+    }
+
+    #[test]
+    fn a_rotated_file_begins_anew() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tap");
+        let mut file = FrameFile::open(&path).unwrap();
+        file.write(FRAME).unwrap();
+        FrameFile::open(&path).expect_err("one writer at a time");
+        fs::rename(&path, directory.path().join("tap.1")).unwrap();
+        file.write(FRAME).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), stream(1));
+        fs::write(&path, "").unwrap();
+        file.write(FRAME).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), stream(1));
+    }
+
+    #[test]
+    fn a_file_of_another_kind_is_left_alone() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "notes").unwrap();
+        FrameFile::open(file.path()).unwrap_err();
+        assert_eq!(fs::read(&file).unwrap(), b"notes");
+    }
+
+    /// A stream of so many frames that has not ended.
+    fn stream(frames: usize) -> Vec<u8> {
+        [Control::Start.encode(), FRAME.repeat(frames)].concat()
+    }
+}

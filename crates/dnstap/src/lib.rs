@@ -1,0 +1,20 @@
+//! Queries and responses for a collector, in dnstap format.
+//!
+//! A [`Format`] encodes an [`Exchange`] as two Protocol Buffers messages, each in a frame of
+//! Frame Streams. An [`Output`] buffers frames, and a task writes them to its [`Destination`].
+//! No query waits for that: what the buffer has no room for is dropped, and counted.
+
+#![forbid(unsafe_code)]
+
+mod file;
+mod frame;
+mod message;
+mod output;
+mod socket;
+
+pub use message::Exchange;
+pub use message::Format;
+pub use message::Protocol;
+pub use output::Destination;
+pub use output::Output;
+pub use output::Outputs;

@@ -1,0 +1,65 @@
+//! A stream of frames to a collector, which accepts it first.
+
+use std::io;
+use std::time::Duration;
+
+use portolan_transport::Address;
+use portolan_transport::Stream;
+use tokio::io::AsyncReadExt as _;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+
+use crate::frame::Control;
+
+/// A connection to a collector.
+pub(crate) struct Collector(Box<dyn Stream>);
+
+// === impl Collector ===
+
+impl Collector {
+    /// Connects, and starts the stream.
+    pub(crate) async fn connect(address: &Address) -> io::Result<Self> {
+        let mut collector = Self(address.connect().await?);
+        collector.write(&Control::Ready.encode()).await?;
+        timeout(PATIENCE, collector.expect(Control::Accept)).await??;
+        collector.write(&Control::Start.encode()).await?;
+        Ok(collector)
+    }
+
+    /// Sends frames.
+    pub(crate) async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
+        timeout(PATIENCE, self.0.write_all(frames)).await??;
+        timeout(PATIENCE, self.0.flush()).await?
+    }
+
+    /// Waits until the collector hangs up: it has nothing to say meanwhile. Cancel safe.
+    pub(crate) async fn closed(&mut self) -> io::Error {
+        drop(self.0.read(&mut [0]).await);
+        io::Error::other("the collector has closed the connection")
+    }
+
+    /// Ends the stream.
+    pub(crate) async fn finish(mut self) -> io::Result<()> {
+        self.write(&Control::Stop.encode()).await?;
+        self.expect(Control::Finish).await
+    }
+
+    /// Reads a control frame of one type.
+    async fn expect(&mut self, control: Control) -> io::Result<()> {
+        let wrong = || io::Error::other("the other side does not speak Frame Streams");
+        let (escape, length) = (self.0.read_u32().await?, self.0.read_u32().await?);
+        if escape != 0 || length > MAX_CONTROL {
+            return Err(wrong());
+        }
+        let mut payload = vec![0; length as usize];
+        self.0.read_exact(&mut payload).await?;
+        let is_right = payload.starts_with(&(control as u32).to_be_bytes());
+        is_right.then_some(()).ok_or_else(wrong)
+    }
+}
+
+/// How long a collector may take to answer, or to take what it is sent.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Most octets of a control frame.
+const MAX_CONTROL: u32 = 512;

@@ -1,0 +1,261 @@
+//! What connections of all kinds have in common: their place among the open ones, and how a
+//! message on them is answered.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use arc_swap::ArcSwap;
+use portolan_proto::OPTION_PADDING;
+use portolan_proto::Query;
+use portolan_proto::pad;
+use tokio::io::AsyncRead;
+use tokio::io::AsyncWrite;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::Limits;
+use crate::ListenAddr;
+use crate::ListenerSettings;
+use crate::Routing;
+use crate::clock::now;
+use crate::connections::Connections;
+use crate::connections::Held;
+use crate::connections::Kind;
+use crate::connections::Quota;
+use crate::connections::Share;
+use crate::handle;
+use crate::handle::Step;
+use crate::handshakes;
+use crate::handshakes::Handshakes;
+use crate::pending::Pending;
+use crate::queries::Queries;
+use crate::received::Received;
+use crate::received::Shared;
+
+/// What the connections of one listener share.
+pub(crate) struct Listening {
+    /// Where it listens.
+    pub(crate) addr: ListenAddr,
+    /// What metrics call it.
+    pub(crate) label: String,
+    /// Which block answers.
+    pub(crate) routing: Arc<ArcSwap<Routing>>,
+    /// What all listeners share.
+    pub(crate) shared: Arc<Shared>,
+    /// Where queries wait for upstreams.
+    pub(crate) queries: Arc<Queries>,
+    /// Open connections.
+    pub(crate) connections: Arc<Connections>,
+    /// Handshakes that are being made.
+    pub(crate) handshakes: Arc<Handshakes>,
+    /// Bounds on clients.
+    pub(crate) limits: Limits,
+    /// Ends the listener.
+    pub(crate) stop: CancellationToken,
+}
+
+/// One connection. It counts as open until it is dropped.
+pub(crate) struct Connection {
+    /// What it shares with the others.
+    pub(crate) listening: Arc<Listening>,
+    /// The settings of the listener when it was opened.
+    pub(crate) settings: ListenerSettings,
+    /// Its number.
+    number: u64,
+    /// Address and port of the client.
+    pub(crate) client: SocketAddr,
+    /// Address and port of the server.
+    pub(crate) local: SocketAddr,
+    /// Bounds on what it may take.
+    pub(crate) limits: Limits,
+    /// What is held for it.
+    pub(crate) held: Arc<Held>,
+    /// Closes it.
+    pub(crate) close: CancellationToken,
+}
+
+/// A byte stream of any kind, so that each protocol is compiled once.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+// === impl Connection ===
+
+impl Connection {
+    /// Counts a new connection.
+    pub(crate) fn open(listening: &Arc<Listening>, client: SocketAddr, local: SocketAddr) -> Self {
+        let (client, local) = (canonical(client), canonical(local));
+        let (close, held) = (listening.stop.child_token(), Arc::<Held>::default());
+        let settings = listening.routing.load().settings().clone();
+        let transport = listening.addr.scheme.transport();
+        let connections = &listening.connections;
+        Self {
+            listening: Arc::clone(listening),
+            number: connections.add(client.ip(), Arc::clone(&held), close.clone(), now()),
+            limits: listening.limits.with(settings.timeouts, transport),
+            settings,
+            client,
+            local,
+            held,
+            close,
+        }
+    }
+
+    /// Counts it for its listener and its client: the one that a proxy has `told`, if any.
+    pub(crate) fn admit(&mut self, told: Option<SocketAddr>) {
+        self.client = told.unwrap_or(self.client);
+        let most = self.settings.max_connections;
+        let quota = Quota {
+            listener: self.listening.addr,
+            per_listener: most.map_or(usize::MAX, |most| most.get() as usize),
+            is_encrypted: self.settings.tls.is_some(),
+        };
+        self.listening
+            .connections
+            .admit(self.number, self.client.ip(), quota);
+    }
+
+    /// Waits for a handshake; `None` if it fails or takes too long, which is counted.
+    pub(crate) async fn handshake<T>(
+        &self,
+        handshake: impl Future<Output = io::Result<T>>,
+    ) -> Option<T> {
+        let made = timeout(handshakes::PATIENCE, handshake);
+        let made = self.close.run_until_cancelled(made).await?;
+        let made = made.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        if let Err(error) = &made {
+            self.listening
+                .shared
+                .families
+                .listeners
+                .handshakes_failed
+                .inc();
+            tracing::debug!(client = %self.client, %error, "TLS handshake failed");
+        }
+        made.ok()
+    }
+
+    /// Handles a message of `client`, up to what needs an upstream.
+    pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (Step, Vec<u8>) {
+        let Listening {
+            addr,
+            shared,
+            routing,
+            connections,
+            ..
+        } = &*self.listening;
+        let now = now();
+        connections.touch(self.number, now);
+        let received = Received {
+            message,
+            client,
+            local: self.local,
+            transport: addr.scheme.transport(),
+            tcp_idle: u16::try_from(self.limits.idle.as_millis() / 100).unwrap_or(u16::MAX),
+            now,
+            looked_at: now,
+            aliases: 0,
+        };
+        let (routing, snapshot) = (routing.load(), shared.table.load());
+        let mut out = Vec::with_capacity(512);
+        let step = handle::handle(
+            shared, &routing, &snapshot, &received, &mut out, &mut None, None,
+        );
+        (step, out)
+    }
+
+    /// Waits for the response to a query that needs an upstream; `None` if there is none.
+    pub(crate) async fn resolve(&self, pending: Box<Pending>) -> Option<Vec<u8>> {
+        let (respond, response) = oneshot::channel();
+        let Listening {
+            queries, shared, ..
+        } = &*self.listening;
+        // The client may have left.
+        queries.spawn(shared, pending, None, |out| {
+            drop(respond.send(out.to_vec()));
+        });
+        response.await.ok()
+    }
+
+    /// Whether the response to a message is padded: only where the client hides lengths itself,
+    /// and never in the clear (RFC 7830 §4, §6).
+    pub(crate) fn pads(&self, message: &[u8]) -> bool {
+        self.listening.addr.scheme.transport().is_encrypted() && has_option(message, OPTION_PADDING)
+    }
+
+    /// Counts octets that are held for the connection.
+    pub(crate) fn hold(&self, kind: Kind, octets: usize) -> Share {
+        let mut share = Share::new(kind, &self.held, &self.listening.connections);
+        share.set(octets);
+        share
+    }
+
+    /// Octets of responses that the client has not taken yet.
+    pub(crate) fn unsent(&self) -> usize {
+        self.held.of(Kind::Unsent).load(Ordering::Relaxed)
+    }
+
+    /// Waits until connections that are closed to make room have made it: they
+    /// do as soon as they have a turn, and until then nothing is to be added.
+    pub(crate) async fn room(&self) {
+        while self.listening.connections.is_over(Kind::Unsent) && !self.close.is_cancelled() {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Gives the responses to what was read some time to be taken. A connection that is closed
+    /// to make room makes it at once, or many slow clients would hold more than there is.
+    pub(crate) async fn finish(&self, writing: impl Future) {
+        let evicted = async {
+            self.close.cancelled().await;
+            if self.listening.stop.is_cancelled() {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = evicted => {}
+            _ = timeout(self.limits.finish, writing) => {}
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.listening.connections.remove(self.number);
+    }
+}
+
+/// Whether a query has an EDNS option.
+pub(crate) fn has_option(message: &[u8], option: u16) -> bool {
+    let edns = Query::read(message).ok().and_then(|query| query.edns);
+    edns.is_some_and(|edns| edns.options.find(option).is_some())
+}
+
+/// A response, padded if it `is_padded`.
+pub(crate) fn padded(mut response: Vec<u8>, is_padded: bool) -> Vec<u8> {
+    if is_padded {
+        pad(&mut response, PADDING_BLOCK);
+    }
+    response
+}
+
+/// A response behind its length, for one write (RFC 7766 §8).
+pub(crate) fn framed(response: &[u8]) -> Vec<u8> {
+    match u16::try_from(response.len()) {
+        Ok(length) => [&length.to_be_bytes(), response].concat(),
+        // No limit lets it be so long.
+        Err(_) => Vec::new(),
+    }
+}
+
+/// An address of IPv4 as such, also where it came through a socket of IPv6.
+fn canonical(addr: SocketAddr) -> SocketAddr {
+    SocketAddr::new(addr.ip().to_canonical(), addr.port())
+}
+
+/// What the length of a padded response is a multiple of (RFC 8467 §4.1).
+const PADDING_BLOCK: u16 = 468;

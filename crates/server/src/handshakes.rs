@@ -1,0 +1,107 @@
+//! Handshakes of TLS and QUIC: how many there are at a time, and how long they take.
+
+use std::hash::BuildHasher as _;
+use std::hash::RandomState;
+use std::net::IpAddr;
+use std::net::Ipv6Addr;
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// The handshakes of all listeners.
+pub(crate) struct Handshakes {
+    /// Places for those that are made at a time.
+    places: Semaphore,
+    /// The same for each client, by the hash of its address.
+    clients: [Semaphore; BUCKETS],
+    /// Keeps clients from choosing whom they share places with.
+    hasher: RandomState,
+}
+
+/// How long a client has for a handshake, with its wait for a place.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+
+// === impl Handshakes ===
+
+impl Handshakes {
+    /// None yet.
+    pub(crate) fn new() -> Self {
+        Self {
+            places: Semaphore::new(MAX),
+            clients: [const { Semaphore::const_new(MAX_PER_CLIENT) }; BUCKETS],
+            hasher: RandomState::new(),
+        }
+    }
+
+    /// Begins a handshake once it has a place. A client that is slow goes on without the place.
+    pub(crate) async fn make<T>(&self, client: IpAddr, handshake: impl Future<Output = T>) -> T {
+        let mut handshake = pin!(handshake);
+        // Neither is ever closed.
+        let places = (self.of(client).acquire().await, self.places.acquire().await);
+        let made = timeout(TURN, &mut handshake).await;
+        drop(places);
+        match made {
+            Ok(made) => made,
+            Err(_) => handshake.await,
+        }
+    }
+
+    /// The places of a client.
+    fn of(&self, client: IpAddr) -> &Semaphore {
+        let client = match client {
+            IpAddr::V4(_) => client,
+            // A host has a network of 64 bits to choose from (RFC 8981).
+            IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() >> 64 << 64).into(),
+        };
+        let [low, ..] = self.hasher.hash_one(client).to_le_bytes();
+        &self.clients[usize::from(low) % BUCKETS]
+    }
+}
+
+/// Most handshakes at a time: each takes a signature.
+const MAX: usize = 32;
+
+/// Most of them of one client.
+const MAX_PER_CLIENT: usize = 8;
+
+/// Groups that clients are hashed into.
+const BUCKETS: usize = 64;
+
+/// How long a handshake keeps its place.
+const TURN: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::future::ready;
+    use std::sync::Arc;
+
+    use tokio::task::JoinSet;
+    use tokio::task::yield_now;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_handshakes_hold_their_own_client_up_for_a_turn() {
+        let handshakes = Arc::new(Handshakes::new());
+        let in_network = |last: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, last]);
+        let mut stalled = JoinSet::new();
+        for last in (1..).take(MAX_PER_CLIENT) {
+            let handshakes = Arc::clone(&handshakes);
+            stalled.spawn(async move { handshakes.make(in_network(last), pending::<()>()).await });
+        }
+        yield_now().await;
+        let mut others = (0..=255).map(|last| IpAddr::from([192, 0, 2, last]));
+        let other =
+            others.find(|it| !std::ptr::eq(handshakes.of(*it), handshakes.of(in_network(0))));
+
+        let start = Instant::now();
+        handshakes.make(other.unwrap(), ready(())).await;
+        assert_eq!(start.elapsed(), Duration::ZERO);
+        handshakes.make(in_network(0), ready(())).await;
+        assert_eq!(start.elapsed(), TURN);
+    }
+}

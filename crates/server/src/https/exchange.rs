@@ -1,0 +1,172 @@
+//! From a request to its response (RFC 8484 §4).
+
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use http_body_util::Full;
+use hyper::Request;
+use hyper::Response;
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::header::ALLOW;
+use hyper::header::CACHE_CONTROL;
+use hyper::header::CONTENT_TYPE;
+use hyper::header::HeaderValue;
+use portolan_proto::Message;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+use portolan_proto::ReadError;
+use portolan_proto::Section;
+use tokio::time::timeout;
+
+use super::request;
+use crate::connection::Connection;
+use crate::connection::Listening;
+use crate::connection::padded;
+use crate::connections::Kind;
+use crate::connections::Share;
+use crate::handle::Step;
+
+/// A response that counts as unsent until hyper lets go of it.
+struct Unsent {
+    /// The message.
+    octets: Vec<u8>,
+    /// Counts it.
+    _share: Share,
+}
+
+/// Answers a request.
+pub(super) async fn respond(
+    connection: &Connection,
+    request: Request<Incoming>,
+) -> Response<Full<Bytes>> {
+    let response = match answer(connection, request).await {
+        Ok(octets) => success(connection, octets),
+        Err(status) => failure(connection, status),
+    };
+    let Listening { shared, label, .. } = &*connection.listening;
+    let responses = &shared.families.listeners.https;
+    responses
+        .with_label_values(&[label, response.status().as_str()])
+        .inc();
+    response
+}
+
+// === impl Unsent ===
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.octets
+    }
+}
+
+/// The response to the query in a request.
+async fn answer(
+    connection: &Connection,
+    request: Request<Incoming>,
+) -> Result<Vec<u8>, StatusCode> {
+    let (head, body) = request.into_parts();
+    let in_url = request::message(&head);
+    let proxies = connection.settings.proxies.as_ref();
+    let told = match proxies.is_some_and(|it| it.allowed.contain(connection.client.ip())) {
+        true => request::forwarded_for(&head.headers)?,
+        false => None,
+    };
+    // No bound counts it while the body or an upstream is waited for.
+    drop(head);
+    let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
+    let share = connection.hold(Kind::Unfinished, in_url_octets);
+    // Read before any refusal: some clients take a stream that is reset for a failure.
+    let body = timeout(connection.limits.read, read_body(connection, body)).await;
+    let body = body.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
+    let message = in_url?.unwrap_or(body);
+    if let Err(
+        ReadError::Ignore
+        | ReadError::Answer {
+            rcode: Rcode::FORMERR,
+            ..
+        },
+    ) = Query::read(&message)
+    {
+        connection.listening.shared.families.malformed.inc();
+        return Err(StatusCode::BAD_REQUEST);
+    }
+    connection.room().await;
+    let is_padded = connection.pads(&message);
+    let handled = connection.handle(&message, told.unwrap_or(connection.client));
+    drop((message, share));
+    let response = match handled {
+        (Step::Respond, response) => Some(response),
+        (Step::Resolve(pending), _) => connection.resolve(pending).await,
+        (Step::Silent | Step::Transfer(_), _) => None,
+    };
+    let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
+    Ok(padded(response, is_padded))
+}
+
+/// Reads a body as long as a message at most.
+async fn read_body(connection: &Connection, mut body: Incoming) -> Result<Vec<u8>, StatusCode> {
+    let mut share = connection.hold(Kind::Unfinished, STREAM_OCTETS);
+    let mut message = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|_| StatusCode::BAD_REQUEST)?;
+        let data = frame.into_data().unwrap_or_default();
+        if message.len() + data.len() > usize::from(u16::MAX) {
+            return Err(StatusCode::PAYLOAD_TOO_LARGE);
+        }
+        message.extend_from_slice(&data);
+        share.set(STREAM_OCTETS + message.capacity());
+    }
+    Ok(message)
+}
+
+/// A response with a message, whatever its code (RFC 8484 §4.2.1).
+fn success(connection: &Connection, octets: Vec<u8>) -> Response<Full<Bytes>> {
+    let max_age = HeaderValue::try_from(format!("max-age={}", freshness(&octets)));
+    let mut response = unsent(connection, octets);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(request::DNS_MESSAGE));
+    headers.insert(
+        CACHE_CONTROL,
+        max_age.expect("letters and digits are a value"),
+    );
+    response
+}
+
+/// A response that says what is wrong, also to whoever has typed the URL into a browser.
+fn failure(connection: &Connection, status: StatusCode) -> Response<Full<Bytes>> {
+    let text = match status {
+        StatusCode::NOT_FOUND => "queries go to /dns-query\n",
+        StatusCode::INTERNAL_SERVER_ERROR => "the server gives no response to this query\n",
+        _ => "expected a DNS query: GET with ?dns=BASE64URL, or POST of application/dns-message\n",
+    };
+    let mut response = unsent(connection, text.into());
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    if status == StatusCode::METHOD_NOT_ALLOWED {
+        headers.insert(ALLOW, HeaderValue::from_static("GET, POST"));
+    }
+    response
+}
+
+/// A response with a body that is counted.
+fn unsent(connection: &Connection, octets: Vec<u8>) -> Response<Full<Bytes>> {
+    let _share = connection.hold(Kind::Unsent, STREAM_OCTETS + octets.capacity());
+    Response::new(Full::new(Bytes::from_owner(Unsent { octets, _share })))
+}
+
+/// Seconds for which a response may be kept: its lowest TTL, and for a denial no more than
+/// the MINIMUM of its SOA (RFC 8484 §5.1).
+fn freshness(response: &[u8]) -> u32 {
+    let Ok(message) = Message::parse(response.to_vec()) else {
+        return 0;
+    };
+    let ttls = message.records().map(|record| match record.soa_minimum() {
+        Some(minimum) if record.section == Section::Authority => record.ttl.min(minimum),
+        _ => record.ttl,
+    });
+    ttls.min().unwrap_or(0)
+}
+
+/// What a stream takes beside its message.
+const STREAM_OCTETS: usize = 2 << 10;

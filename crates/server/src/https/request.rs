@@ -1,0 +1,58 @@
+//! What the head of a request says (RFC 8484 §4.1).
+
+use std::net::IpAddr;
+use std::net::SocketAddr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hyper::HeaderMap;
+use hyper::Method;
+use hyper::StatusCode;
+use hyper::header::CONTENT_TYPE;
+use hyper::http::request::Parts;
+
+/// Where queries are taken.
+pub(crate) const PATH: &str = "/dns-query";
+
+/// The media type of queries and responses.
+pub(crate) const DNS_MESSAGE: &str = "application/dns-message";
+
+/// The message in the URL; `None` if it is in the body.
+pub(crate) fn message(head: &Parts) -> Result<Option<Vec<u8>>, StatusCode> {
+    if head.uri.path() != PATH {
+        return Err(StatusCode::NOT_FOUND);
+    }
+    match head.method {
+        Method::GET => {
+            let mut parameters = head.uri.query().unwrap_or_default().split('&');
+            let text = parameters.find_map(|parameter| parameter.strip_prefix("dns="));
+            let message = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
+            message.map(Some).ok_or(StatusCode::BAD_REQUEST)
+        }
+        Method::POST => {
+            let media = head.headers.get(CONTENT_TYPE);
+            let media = media.and_then(|media| media.to_str().ok()?.split(';').next());
+            match media {
+                Some(media) if media.trim().eq_ignore_ascii_case(DNS_MESSAGE) => Ok(None),
+                _ => Err(StatusCode::UNSUPPORTED_MEDIA_TYPE),
+            }
+        }
+        _ => Err(StatusCode::METHOD_NOT_ALLOWED),
+    }
+}
+
+/// The client that the nearest proxy tells of: the last in `X-Forwarded-For`. Those before it
+/// are that client's own word.
+pub(crate) fn forwarded_for(headers: &HeaderMap) -> Result<Option<SocketAddr>, StatusCode> {
+    let Some(list) = headers.get_all("x-forwarded-for").iter().next_back() else {
+        return Ok(None);
+    };
+    let last = list.to_str().ok().and_then(|list| list.rsplit(',').next());
+    let last = last.unwrap_or_default().trim();
+    let address = last
+        .parse::<IpAddr>()
+        .or_else(|_| last.parse().map(|it: SocketAddr| it.ip()));
+    // To take the proxy for the client would give a stranger its rights.
+    let address = address.map_err(|_| StatusCode::BAD_REQUEST)?;
+    Ok(Some(SocketAddr::new(address.to_canonical(), 0)))
+}

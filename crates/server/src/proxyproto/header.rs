@@ -1,0 +1,101 @@
+//! Headers of the PROXY protocol, versions 1 and 2.
+
+use std::net::SocketAddr;
+
+use proxy_header::Error;
+use proxy_header::ParseConfig;
+use proxy_header::ProxyHeader;
+
+/// What some octets begin with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Header {
+    /// Something else.
+    Absent,
+    /// What may become a header.
+    Incomplete,
+    /// The signature of a header, and then none, or one that is too long.
+    Malformed,
+    /// A header.
+    Whole {
+        /// Its octets.
+        length: usize,
+        /// The client; `None` where the proxy speaks for itself.
+        client: Option<SocketAddr>,
+    },
+}
+
+// === impl Header ===
+
+impl Header {
+    /// Reads the beginning of a connection or a datagram.
+    pub(crate) fn read(octets: &[u8]) -> Self {
+        if !SIGNATURES.iter().any(|it| octets.starts_with(it)) {
+            let may_be = SIGNATURES.iter().any(|it| it.starts_with(octets));
+            return if may_be {
+                Self::Incomplete
+            } else {
+                Self::Absent
+            };
+        }
+        match ProxyHeader::parse(octets, ParseConfig::default()) {
+            Ok((header, length)) => {
+                let client = header.proxied_address().map(|told| told.source);
+                let client = client.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
+                Self::Whole { length, client }
+            }
+            Err(Error::BufferTooShort) if octets.len() < MAX_LENGTH => Self::Incomplete,
+            Err(_) => Self::Malformed,
+        }
+    }
+}
+
+/// What headers begin with.
+const SIGNATURES: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0\r\nQUIT\n"];
+
+/// Most octets of a header that are waited for.
+const MAX_LENGTH: usize = 4096;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_is_incomplete_up_to_its_last_octet() {
+        let v2 = |rest: &[u8]| [SIGNATURES[1], rest].concat();
+        for (header, client) in [
+            (
+                b"PROXY TCP4 192.0.2.7 192.0.2.1 9 53\r\n".to_vec(),
+                Some("192.0.2.7:9"),
+            ),
+            (
+                b"PROXY TCP6 ::ffff:c000:207 ::1 9 53\r\n".to_vec(),
+                Some("192.0.2.7:9"),
+            ),
+            (b"PROXY UNKNOWN\r\n".to_vec(), None),
+            (
+                v2(b"\x21\x12\0\x0f\xc0\0\x02\x07\xc0\0\x02\x01\0\x09\0\x35\x04\0\0"),
+                Some("192.0.2.7:9"),
+            ),
+            (v2(b"\x20\0\0\0"), None),
+        ] {
+            let (length, client) = (header.len(), client.map(|it| it.parse().unwrap()));
+            for cut in 0..length {
+                assert_eq!(
+                    Header::read(&header[..cut]),
+                    Header::Incomplete,
+                    "{cut} of {header:?}"
+                );
+            }
+            let followed = [&header[..], b"query"].concat();
+            assert_eq!(Header::read(&followed), Header::Whole { length, client });
+        }
+    }
+
+    #[test]
+    fn only_a_signature_makes_octets_a_malformed_header() {
+        assert_eq!(Header::read(b"PRI * HTTP/2.0"), Header::Absent);
+        assert_eq!(Header::read(b"PROXY TCP4 a b c d\r\n"), Header::Malformed);
+        let endless = [SIGNATURES[1], b"\x21\x11\xff\xff", &[0; MAX_LENGTH]].concat();
+        assert_eq!(Header::read(&endless), Header::Malformed);
+    }
+}

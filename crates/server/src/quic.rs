@@ -1,0 +1,166 @@
+//! DNS over QUIC (RFC 9250): the endpoint of a listener, and its connections.
+
+mod socket;
+mod stream;
+
+use std::io;
+use std::net::IpAddr;
+use std::net::SocketAddr;
+use std::net::UdpSocket;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::Endpoint;
+use quinn::EndpointConfig;
+use quinn::Incoming;
+use quinn::ServerConfig;
+use quinn::TokioRuntime;
+use quinn::TransportConfig;
+use quinn::crypto::rustls::QuicServerConfig;
+use tokio::time::timeout;
+use tokio_util::task::TaskTracker;
+
+use self::socket::Socket;
+use self::stream::Code;
+use crate::ListenerSettings;
+use crate::Scheme;
+use crate::connection::Connection;
+use crate::connection::Listening;
+
+/// Accepts connections until told to stop.
+pub(crate) async fn listen(listening: Arc<Listening>, socket: Arc<UdpSocket>) {
+    if let Err(error) = accept_all(&listening, &socket).await {
+        tracing::error!(%error, "cannot listen for QUIC connections");
+    }
+}
+
+/// Opens the endpoint, and serves each connection in a task of its own.
+async fn accept_all(listening: &Arc<Listening>, socket: &UdpSocket) -> io::Result<()> {
+    let bound = socket.local_addr()?;
+    let socket = Arc::new(Socket::new(socket, Arc::clone(listening))?);
+    let mut config =
+        ServerConfig::with_crypto(crypto(listening.routing.load().settings(), bound.ip())?);
+    config
+        .max_incoming(MAX_INCOMING)
+        .incoming_buffer_size_total(INCOMING_OCTETS)
+        // What a client may do goes by its address.
+        .migration(false);
+    let endpoint = Endpoint::new_with_abstract_socket(
+        EndpointConfig::default(),
+        Some(config.clone()),
+        Arc::clone(&socket) as _,
+        Arc::new(TokioRuntime),
+    )?;
+    let connections = TaskTracker::new();
+    while let Some(Some(incoming)) = listening.stop.run_until_cancelled(endpoint.accept()).await {
+        // RFC 9000 §8.1.2: a forged address takes no place, and costs no signature.
+        if !incoming.remote_address_validated() {
+            drop(incoming.retry());
+            continue;
+        }
+        let sender = incoming.remote_address();
+        let local = SocketAddr::new(
+            incoming.local_ip().unwrap_or_else(|| bound.ip()),
+            bound.port(),
+        );
+        let mut connection = Connection::open(listening, sender, local);
+        connection.admit(socket.client_of(sender));
+        connections.spawn(serve(
+            Arc::new(connection),
+            Box::new(incoming),
+            config.clone(),
+        ));
+    }
+    connections.close();
+    connections.wait().await;
+    endpoint.close(Code::NoError.into(), b"");
+    drop(timeout(LINGER, endpoint.wait_idle()).await);
+    Ok(())
+}
+
+/// Answers the streams of a connection until the client is done or silent.
+async fn serve(connection: Arc<Connection>, incoming: Box<Incoming>, mut config: ServerConfig) {
+    let handshake = Box::pin(async {
+        config.crypto = crypto(&connection.settings, connection.local.ip())?;
+        config.transport = Arc::new(transport(&connection));
+        Ok(incoming.accept_with(Arc::new(config))?.await?)
+    });
+    let handshake = connection
+        .listening
+        .handshakes
+        .make(connection.client.ip(), handshake);
+    let Some(quic) = connection.handshake(handshake).await else {
+        return;
+    };
+    let streams = TaskTracker::new();
+    let accepting = async {
+        loop {
+            match timeout(connection.limits.idle, quic.accept_bi()).await {
+                Ok(Ok(stream)) => {
+                    streams.spawn(stream::serve(Arc::clone(&connection), quic.clone(), stream));
+                }
+                // A transfer may take longer.
+                Err(_) if !streams.is_empty() => {}
+                Ok(Err(_)) | Err(_) => return,
+            }
+        }
+    };
+    connection.close.run_until_cancelled(accepting).await;
+    streams.close();
+    connection.finish(streams.wait()).await;
+    let is_evicted = connection.close.is_cancelled() && !connection.listening.stop.is_cancelled();
+    let code = if is_evicted {
+        Code::ExcessiveLoad
+    } else {
+        Code::NoError
+    };
+    quic.close(code.into(), b"");
+}
+
+/// TLS for a client that has connected to `address`.
+fn crypto(settings: &ListenerSettings, address: IpAddr) -> io::Result<Arc<QuicServerConfig>> {
+    let tls = settings
+        .tls
+        .as_ref()
+        .ok_or_else(|| io::Error::other("there is no QUIC without TLS"))?;
+    let crypto = tls.config(address, Scheme::Quic.protocols()).try_into();
+    crypto.map(Arc::new).map_err(io::Error::other)
+}
+
+/// QUIC within our bounds.
+fn transport(connection: &Connection) -> TransportConfig {
+    let streams = connection
+        .settings
+        .max_streams
+        .map_or(STREAMS, NonZeroU32::get);
+    let mut transport = TransportConfig::default();
+    transport
+        .max_concurrent_bidi_streams(streams.into())
+        .max_concurrent_uni_streams(0_u8.into())
+        .max_idle_timeout(connection.limits.idle.try_into().ok())
+        .receive_window(RECEIVE_WINDOW.into())
+        .send_window(SEND_WINDOW)
+        .datagram_receive_buffer_size(None)
+        // Messages are small: probes would be most of what is sent.
+        .mtu_discovery_config(None);
+    transport
+}
+
+/// Most connections that wait for their handshake to begin.
+const MAX_INCOMING: usize = 256;
+
+/// Most octets that these have sent.
+const INCOMING_OCTETS: u64 = 1 << 20;
+
+/// Streams of a connection at a time, by default.
+const STREAMS: u32 = 256;
+
+/// Octets that a client may send before they are read.
+const RECEIVE_WINDOW: u32 = 16 << 10;
+
+/// Octets that a client has not acknowledged, at most.
+const SEND_WINDOW: u64 = 128 << 10;
+
+/// How long a listener that ends waits for its last packets to leave.
+const LINGER: Duration = Duration::from_millis(100);

@@ -1,0 +1,129 @@
+//! The socket below QUIC, which takes the headers of proxies off its datagrams.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::io::IoSliceMut;
+use std::mem;
+use std::net::SocketAddr;
+use std::net::UdpSocket;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::task::Context;
+use std::task::Poll;
+use std::task::ready;
+
+use nix::sys::socket::setsockopt;
+use nix::sys::socket::sockopt;
+use quinn::AsyncUdpSocket;
+use quinn::Runtime as _;
+use quinn::TokioRuntime;
+use quinn::UdpPoller;
+use quinn::udp::RecvMeta;
+use quinn::udp::Transmit;
+
+use crate::Proxies;
+use crate::connection::Listening;
+use crate::proxyproto::Opening;
+
+/// The socket of a listener.
+pub(super) struct Socket {
+    /// As quinn has it.
+    inner: Arc<dyn AsyncUdpSocket>,
+    /// The listener.
+    listening: Arc<Listening>,
+    /// The clients that proxies have told of, by sender: lately, and before that.
+    told: Mutex<[BTreeMap<SocketAddr, SocketAddr>; 2]>,
+}
+
+// === impl Socket ===
+
+impl Socket {
+    /// Makes a socket one for QUIC.
+    pub(super) fn new(socket: &UdpSocket, listening: Arc<Listening>) -> io::Result<Self> {
+        let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
+        // Room for coalesced datagrams takes 3 MB, and each may have a header. A kernel that
+        // lacks the option coalesces none.
+        let _ = setsockopt(socket, sockopt::UdpGroSegment, &false);
+        Ok(Self {
+            inner,
+            listening,
+            told: Mutex::default(),
+        })
+    }
+
+    /// The client that a sender has told of.
+    pub(super) fn client_of(&self, sender: SocketAddr) -> Option<SocketAddr> {
+        self.told()
+            .iter()
+            .find_map(|told| told.get(&sender).copied())
+    }
+
+    /// Takes the header off a datagram. Gives how many octets are left.
+    fn strip(&self, proxies: &Proxies, sender: SocketAddr, datagram: &mut [u8]) -> usize {
+        let opening = proxies.open(sender.ip(), datagram, &self.listening.shared.families);
+        let Opening::Accepted { length, client } = opening else {
+            return 0;
+        };
+        let [lately, before] = &mut *self.told();
+        if let Some(client) = client {
+            if lately.len() >= MAX_SENDERS {
+                *before = mem::take(lately);
+            }
+            lately.insert(sender, client);
+        } else {
+            lately.remove(&sender);
+            before.remove(&sender);
+        }
+        datagram.copy_within(length.., 0);
+        datagram.len() - length
+    }
+
+    /// The clients. A panic elsewhere leaves them as good as they were.
+    fn told(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, SocketAddr>; 2]> {
+        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl AsyncUdpSocket for Socket {
+    fn poll_recv(
+        &self,
+        context: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        metas: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let count = ready!(self.inner.poll_recv(context, buffers, metas))?;
+        if let Some(proxies) = &self.listening.routing.load().settings().proxies {
+            for (buffer, meta) in buffers.iter_mut().zip(metas).take(count) {
+                let datagram = buffer.get_mut(..meta.len).unwrap_or_default();
+                meta.len = self.strip(proxies, meta.addr, datagram);
+            }
+        }
+        Poll::Ready(Ok(count))
+    }
+
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        Arc::clone(&self.inner).create_io_poller()
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.inner.try_send(transmit)
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.inner.local_addr()
+    }
+}
+
+impl fmt::Debug for Socket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+/// Senders whose clients are remembered at least: from a datagram to the accept of its
+/// connection.
+const MAX_SENDERS: usize = 4096;

@@ -1,0 +1,222 @@
+//! DNS over TLS, and what holds for all encrypted listeners.
+
+use std::io::Read as _;
+use std::io::Write as _;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::client::stream_from;
+use portolan_testkit::process::allow_open_files;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
+use portolan_testkit::upstream::FakeUpstream;
+use tokio::runtime::Runtime;
+use tokio_rustls::rustls::HandshakeKind;
+
+use super::home::ADDRESS;
+use super::home::Home;
+use super::home::NAME;
+use super::home::WEB;
+use super::home::ask;
+use super::home::encrypt;
+use super::home::framed;
+use super::home::has;
+use super::home::local;
+use super::home::query;
+use super::home::receive;
+use super::home::tcp;
+use crate::support::needs;
+
+#[test]
+fn another_protocol_is_refused_in_the_handshake() -> anyhow::Result<()> {
+    let home = Home::start("")?;
+    let speak = |protocol| {
+        ask(&mut encrypt(
+            home.client(Some(protocol))?,
+            NAME,
+            tcp(home.tls)?,
+        )?)
+    };
+    speak("dot")?;
+    has(&format!("{:?}", speak("h2")), "NoApplicationProtocol")
+}
+
+#[test]
+fn records_of_tls_need_not_end_with_messages() -> anyhow::Result<()> {
+    let home = Home::start("")?;
+    let mut stream = home.connect(NAME)?;
+    let message = framed(&query(WEB))?;
+    let (first, rest) = message.split_at(7);
+    for record in [&message.repeat(2), first, rest] {
+        stream.write_all(record)?;
+        stream.flush()?;
+    }
+    (0..3).try_for_each(|_| has(&receive(&mut stream)?.to_string(), ADDRESS))
+}
+
+#[test]
+fn responses_are_padded_for_encrypted_clients_that_pad() -> anyhow::Result<()> {
+    if !needs(&["kdig"]) {
+        return Ok(());
+    }
+    let home = Home::start("")?;
+    for way in ["+tls", "+https", "+quic"] {
+        has(
+            &home.kdig(&format!("{way} +padding=128 {WEB}"))?,
+            "Received 468 B",
+        )?;
+        has(
+            &home.kdig(&format!("{way} +nopadding +edns {WEB}"))?,
+            "Received 60 B",
+        )?;
+    }
+    for way in ["+notcp", "+tcp"] {
+        has(
+            &home.kdig(&format!("{way} +padding=128 {WEB}"))?,
+            "Received 60 B",
+        )?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_session_is_resumed_without_early_data() -> anyhow::Result<()> {
+    let home = Home::start("")?;
+    let config = home.client(None)?;
+    for expected in [HandshakeKind::Full, HandshakeKind::Resumed] {
+        let mut stream = encrypt(Arc::clone(&config), NAME, tcp(home.tls)?)?;
+        ensure!(stream.conn.early_data().is_none());
+        ask(&mut stream)?;
+        ensure!(stream.conn.handshake_kind() == Some(expected));
+    }
+    Ok(())
+}
+
+#[test]
+fn encryption_opens_the_upstreams_to_no_stranger() -> anyhow::Result<()> {
+    if !needs(&["kdig"]) {
+        return Ok(());
+    }
+    let home = Home::start("forward . 127.0.0.1:9 {\n allow_from 192.0.2.0/24\n}")?;
+    ["+tls", "+https", "+quic"].iter().try_for_each(|way| {
+        has(
+            &home.kdig(&format!("{way} www.example.net"))?,
+            "status: REFUSED",
+        )
+    })
+}
+
+#[test]
+fn the_wrong_port_is_closed_without_a_line_in_the_log() -> anyhow::Result<()> {
+    let home = Home::start("errors")?;
+    ensure!(ask(&mut tcp(home.tls)?).is_err());
+    let mut to_plain = encrypt(home.client(None)?, NAME, tcp(home.site.ports.dns)?)?;
+    ensure!(ask(&mut to_plain).is_err());
+    home.await_metric("portolan_tcp_connections", 0.0)?;
+    home.await_metric("portolan_tls_handshakes_failed_total", 1.0)?;
+    ensure!(
+        home.site.count("ERROR") + home.site.count("handshake") == 0,
+        "{}",
+        home.site.output()
+    );
+    Ok(())
+}
+
+#[test]
+fn timing_slow_clients_are_let_go_and_hold_nobody_up() -> anyhow::Result<()> {
+    let home = Home::start("")?;
+    let start = clock();
+    let mut silent = (0..20)
+        .map(|_| tcp(home.tls))
+        .collect::<Result<Vec<_>, _>>()?;
+    let mut slow = [
+        (home.connect(NAME)?, framed(&query(WEB))?),
+        (
+            encrypt(home.client(None)?, NAME, tcp(home.https)?)?,
+            b"GET /".to_vec(),
+        ),
+    ];
+    for at in 0..3 {
+        for (stream, octets) in &mut slow {
+            stream.write_all(&octets[at..=at])?;
+        }
+        ask(&mut home.connect(NAME)?)?;
+        pause(Duration::from_millis(800));
+    }
+    for (stream, _) in &mut slow {
+        drop(stream.read_to_end(&mut Vec::new()));
+        ensure!(
+            (3..5).contains(&start.elapsed().as_secs()),
+            "{:?}",
+            start.elapsed()
+        );
+    }
+    ensure!(silent[0].read(&mut [0])? == 0);
+    ensure!(
+        (5..8).contains(&start.elapsed().as_secs()),
+        "{:?}",
+        start.elapsed()
+    );
+    Ok(())
+}
+
+#[test]
+fn the_longest_idle_of_too_many_connections_give_way() -> anyhow::Result<()> {
+    allow_open_files(8192)?;
+    let home = Home::start("timeouts {\n idle 10m\n}")?;
+    let config = home.client(None)?;
+    let connect = |client: u8| {
+        let stream = stream_from(Ipv4Addr::new(127, 0, 1, client), local(home.tls), None)?;
+        let mut stream = encrypt(Arc::clone(&config), NAME, stream)?;
+        ask(&mut stream).map(|()| stream)
+    };
+    let before = home.site.process.anonymous_kib()?;
+    let mut open = (1..=100)
+        .cycle()
+        .take(1100)
+        .map(connect)
+        .collect::<Result<Vec<_>, _>>()?;
+    let grown = home.site.process.anonymous_kib()? - before;
+    println!("1,024 idle connections take {grown} KiB");
+    ensure!(grown < 32 * 1024, "{grown} KiB");
+    for (number, stream) in open.iter_mut().enumerate() {
+        ensure!(
+            ask(stream).is_ok() == (number >= 1100 - 1024),
+            "connection {number}"
+        );
+    }
+
+    let mut of_one = [200; 33].map(connect).into_iter();
+    ensure!(
+        of_one
+            .next()
+            .is_some_and(|first| first.is_ok_and(|mut it| ask(&mut it).is_err()))
+    );
+    of_one.try_for_each(|stream| ask(&mut stream?))
+}
+
+#[test]
+fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow::Result<()> {
+    let runtime = Runtime::new()?;
+    let upstream = runtime.block_on(FakeUpstream::answering())?;
+    let home = Home::start(&format!("forward . {}\ncache", upstream.addr()))?;
+    let mut margins = Vec::new();
+    for round in 0..5 {
+        let start = clock();
+        home.site
+            .ports
+            .address(&format!("{round}-udp.example.net"))?;
+        let allowed = 3 * start.elapsed() + Duration::from_millis(100);
+        let start = clock();
+        // It names neither the server nor a protocol.
+        let mut stream = home.connect("127.0.0.1")?;
+        stream.write_all(&framed(&query(&format!("{round}-dnsotls-ds.example.net")))?)?;
+        ensure!(receive(&mut stream)?.answers.len() == 1);
+        margins.push(allowed.checked_sub(start.elapsed()));
+    }
+    // The machine may have had other things to do.
+    ensure!(margins.iter().flatten().count() >= 3, "{margins:?}");
+    Ok(())
+}
