@@ -20,6 +20,8 @@ mod answers;
 mod churn;
 #[path = "queries/echo.rs"]
 mod echo;
+#[path = "queries/encrypted.rs"]
+mod encrypted;
 #[path = "queries/generator.rs"]
 mod generator;
 #[path = "queries/load.rs"]
@@ -91,7 +93,10 @@ fn measure(options: &Options) -> anyhow::Result<()> {
                 println!("{}", report::table(&results));
                 all.push(results);
             }
-            None => println!("\n{}: left out, knotd is not installed", scenario.word()),
+            None => println!(
+                "\n{}: left out, knotd or the client is not installed",
+                scenario.word()
+            ),
         }
     }
     let answers = options.wants(answers::WORD).then(answers::measure);

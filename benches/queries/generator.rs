@@ -27,7 +27,10 @@ use nix::sys::socket::MultiHeaders;
 use nix::sys::socket::recvmmsg;
 use nix::sys::socket::sendmsg;
 
+use crate::encrypted;
+use crate::encrypted::Encryption;
 use crate::names;
+use crate::names::Names;
 use crate::paced;
 use crate::stream;
 
@@ -40,6 +43,10 @@ pub(crate) enum Shape {
     Few,
     /// 32 connections with one query outstanding each.
     Tcp,
+    /// 10 encrypted connections with one query outstanding each.
+    Encrypted(Encryption),
+    /// No query: one TLS handshake after the other.
+    Handshakes,
     /// 8 sockets, a query so long after the one before.
     Paced(Duration),
 }
@@ -115,6 +122,13 @@ fn ask(run: &Run) -> anyhow::Result<Counts> {
         Shape::Many => (192, 1),
         Shape::Few => (8, BURST),
         Shape::Paced(_) => (8, 0),
+        Shape::Encrypted(encryption) => {
+            let Asked::Known(count) = run.asked else {
+                bail!("encrypted clients ask for known names");
+            };
+            return encrypted::ask(run.server, encryption, &Names::new(count), length);
+        }
+        Shape::Handshakes => return encrypted::shake_hands(run.server),
         Shape::Tcp => return stream::ask(run.server, 32, &mut queries, length),
     };
     let any: IpAddr = match run.server {
@@ -323,6 +337,9 @@ impl Shape {
         match self {
             Self::Many => "many".to_owned(),
             Self::Few => "few".to_owned(),
+            Self::Encrypted(Encryption::Tls) => "tls".to_owned(),
+            Self::Encrypted(Encryption::Https) => "https".to_owned(),
+            Self::Handshakes => "handshakes".to_owned(),
             Self::Tcp => "tcp".to_owned(),
             Self::Paced(pause) => pause.as_nanos().to_string(),
         }
@@ -360,6 +377,9 @@ impl Run {
                 "many" => Shape::Many,
                 "few" => Shape::Few,
                 "tcp" => Shape::Tcp,
+                "tls" => Shape::Encrypted(Encryption::Tls),
+                "https" => Shape::Encrypted(Encryption::Https),
+                "handshakes" => Shape::Handshakes,
                 pause => Shape::Paced(Duration::from_nanos(pause.parse()?)),
             },
             asked: match kind {

@@ -168,7 +168,20 @@ fn warm_up(
         edns: scenario == Scenario::Edns,
         milliseconds: if is_short { 300 } else { 0 },
     };
-    Ok(load::ask(server, &run, client)?.cost)
+    let cost = load::ask(server, &run, client)?.cost;
+    // dnsdist keeps answers apart by how they were asked for.
+    if let shape @ Shape::Encrypted(_) = scenario.shape(PAUSE) {
+        load::ask(
+            server,
+            &Run {
+                shape,
+                milliseconds: 3000,
+                ..run
+            },
+            client,
+        )?;
+    }
+    Ok(cost)
 }
 
 /// The pause of an open loop that is the same for all.

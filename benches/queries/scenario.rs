@@ -3,8 +3,10 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use crate::encrypted::Encryption;
 use crate::generator::Asked;
 use crate::generator::Shape;
+use crate::machine;
 use crate::machine::Core;
 use crate::names;
 use crate::names::Names;
@@ -37,6 +39,12 @@ pub(crate) enum Scenario {
     CacheHit,
     /// Names of another server that nobody has asked for, without a cache.
     CacheMiss,
+    /// Names in the cache, over TLS.
+    Tls,
+    /// The same over HTTPS.
+    Https,
+    /// Full handshakes with a key of P-256.
+    Handshake,
     /// How long answers take at half of what a server can do.
     Latency,
     /// How long they take of 100,000 names, while names come and go.
@@ -100,7 +108,7 @@ impl<'a> Cast<'a> {
 
 impl Scenario {
     /// All of them.
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Many,
         Self::Few,
         Self::Edns,
@@ -110,6 +118,9 @@ impl Scenario {
         Self::Two,
         Self::CacheHit,
         Self::CacheMiss,
+        Self::Tls,
+        Self::Https,
+        Self::Handshake,
         Self::Latency,
         Self::Churn,
     ];
@@ -126,6 +137,9 @@ impl Scenario {
             Self::Two => "two",
             Self::CacheHit => "hit",
             Self::CacheMiss => "miss",
+            Self::Tls => "tls",
+            Self::Https => "https",
+            Self::Handshake => "handshake",
             Self::Latency => "latency",
             Self::Churn => "churn",
         }
@@ -143,6 +157,9 @@ impl Scenario {
             Self::Two => "local names, two workers, on the cores of the client",
             Self::CacheHit => "forwarded names, all in the cache",
             Self::CacheMiss => "forwarded names, each asked for once, no cache",
+            Self::Tls => "names in the cache over TLS, 10 connections",
+            Self::Https => "names in the cache over HTTPS, 10 connections",
+            Self::Handshake => "full TLS handshakes with P-256, in place of queries",
             Self::Latency => "local names, an open loop that takes half of the server's core",
             Self::Churn => {
                 "100,000 local names, 20,000 queries a second, quiet and with 100 changes a second"
@@ -154,7 +171,9 @@ impl Scenario {
     pub(crate) fn peer(self) -> &'static str {
         match self {
             Self::Tcp => servers::KNOT,
-            Self::CacheHit | Self::CacheMiss => servers::DNSDIST,
+            Self::CacheHit | Self::CacheMiss | Self::Tls | Self::Https | Self::Handshake => {
+                servers::DNSDIST
+            }
             Self::Churn => servers::PORTOLAN,
             _ => servers::ECHO,
         }
@@ -178,7 +197,18 @@ impl Scenario {
         match self {
             // What is slow is rare, and there is one server.
             Self::Churn => asked_for * 3,
+            // Each takes a second or two.
+            Self::Handshake => asked_for.div_ceil(8),
             _ => asked_for,
+        }
+    }
+
+    /// What the servers speak beside plain DNS.
+    fn encryption(self) -> Option<Encryption> {
+        match self {
+            Self::Tls | Self::Handshake => Some(Encryption::Tls),
+            Self::Https => Some(Encryption::Https),
+            _ => None,
         }
     }
 
@@ -188,6 +218,9 @@ impl Scenario {
         match self {
             Self::Few => Shape::Few,
             Self::Tcp => Shape::Tcp,
+            Self::Tls => Shape::Encrypted(Encryption::Tls),
+            Self::Https => Shape::Encrypted(Encryption::Https),
+            Self::Handshake => Shape::Handshakes,
             Self::Latency | Self::Churn => Shape::Paced(pause),
             _ => Shape::Many,
         }
@@ -216,7 +249,11 @@ impl Scenario {
 
     /// Starts the servers. `None` if one is missing that the others need.
     pub(crate) fn stage(self, names: &Names, options: &Options) -> anyhow::Result<Option<Stage>> {
-        if !matches!(self, Self::CacheHit | Self::CacheMiss) {
+        let encryption = self.encryption();
+        if encryption.is_some() && !(machine::has("dnsperf") && machine::has("openssl")) {
+            return Ok(None);
+        }
+        if encryption.is_none() && !matches!(self, Self::CacheHit | Self::CacheMiss) {
             return self.local_stage(names, options).map(Some);
         }
         // Knot is the upstream and shares the core of the client.
@@ -226,21 +263,26 @@ impl Scenario {
         let (name, address) = self.sample(names);
         upstream.answers(&name, address)?;
         let kept = match self {
-            Self::CacheHit => names.count().saturating_mul(4),
             // A cache that is full of names that nobody asks for again would
             // be measured instead: dnsmasq's grows slow.
-            _ => 0,
+            Self::CacheMiss => 0,
+            _ => names.count().saturating_mul(4),
         };
         let role = Role::Asks(upstream.address().port(), kept);
-        let place = Place::on(Core::Second);
+        let place = Place {
+            encryption,
+            ..Place::on(Core::Second)
+        };
         let mut servers = Cast::of(options);
         servers.add_builds(|build| servers::portolan(build, role, place, Variant::Default))?;
-        servers.add(servers::DNSMASQ, || servers::dnsmasq(role, place))?;
         servers.add(servers::UNBOUND, || servers::unbound(role, place))?;
-        servers.add(servers::NAMED, || servers::named(role, names, place))?;
         servers.add(servers::DNSDIST, || servers::dnsdist(role, place))?;
-        servers.add(servers::RECURSOR, || servers::recursor(role, place))?;
-        servers.add(servers::COREDNS, || servers::coredns(role, place, false))?;
+        if encryption.is_none() {
+            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, place))?;
+            servers.add(servers::NAMED, || servers::named(role, names, place))?;
+            servers.add(servers::RECURSOR, || servers::recursor(role, place))?;
+            servers.add(servers::COREDNS, || servers::coredns(role, place, false))?;
+        }
         Ok(Some(Stage {
             servers: servers.started,
             _upstream: Some(upstream),
@@ -259,6 +301,7 @@ impl Scenario {
                 Core::First
             },
             v6: self == Self::V6,
+            encryption: None,
             workers: if self == Self::Two { 2 } else { 1 },
         };
         let mut servers = Cast::of(options);

@@ -18,9 +18,12 @@ use portolan_testkit::client::Client;
 use portolan_testkit::process;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::Process;
+use portolan_testkit::tls::Identity;
 
 use crate::account;
 use crate::churn::Churn;
+use crate::encrypted;
+use crate::encrypted::Encryption;
 use crate::machine;
 use crate::machine::Core;
 use crate::names::Names;
@@ -66,6 +69,8 @@ pub(crate) struct Place {
     pub(crate) v6: bool,
     /// Threads that answer.
     pub(crate) workers: u32,
+    /// What it speaks beside plain DNS, with `cert.pem` and `key.pem`.
+    pub(crate) encryption: Option<Encryption>,
 }
 
 /// How this server is set up, other than by default.
@@ -215,8 +220,14 @@ pub(crate) fn portolan(
         _ => String::new(),
     };
     let churn = (variant == Variant::Churn).then(|| Churn::start(&socket));
+    let other = encrypted::address(address).port();
+    let (key, tls) = match place.encryption {
+        None => (String::new(), ""),
+        Some(Encryption::Tls) => (format!("tls://.:{other}"), "tls cert.pem key.pem"),
+        Some(Encryption::Https) => (format!("https://.:{other}"), "tls cert.pem key.pem"),
+    };
     let corefile = format!(
-        ".:{port} {{\n bind {ip}\n errors\n {metrics}\n multisocket {} {{\n segmentation \
+        ".:{port} {key} {{\n {tls}\n bind {ip}\n errors\n {metrics}\n multisocket {} {{\n segmentation \
          {segmentation}\n }}\n {containers}\n {stage}\n}}\n",
         place.workers
     );
@@ -270,6 +281,7 @@ impl Place {
             core,
             v6: false,
             workers: 1,
+            encryption: None,
         }
     }
 
@@ -301,7 +313,10 @@ impl Plan {
         let words = machine::on(place.core, "sh");
         let (first, rest) = words.split_first().context("no program")?;
         let command = format!("exec '{}' {}", self.program, self.arguments);
+        let identity = Identity::self_signed(&[ZONE])?;
         let launch = Launch::new(first)
+            .file("cert.pem", &identity.certificate)
+            .file("key.pem", &identity.key)
             .args(rest.iter().map(String::as_str))
             .args(["-c", &command]);
         let launch = self

@@ -158,7 +158,7 @@ const fn target(scenario: Scenario, what: &'static str, bar: Bar) -> Target {
 }
 
 /// Where and what, in the order of the table.
-const TARGETS: [Target; 26] = [
+const TARGETS: [Target; 30] = [
     target(Scenario::Many, MANY, Bar::Responses(0.92, servers::ECHO)),
     target(Scenario::Many, MANY, Bar::Responses(1.0, servers::NSD)),
     target(Scenario::Many, MANY, Bar::Responses(1.0, servers::KNOT)),
@@ -214,6 +214,18 @@ const TARGETS: [Target; 26] = [
         Scenario::CacheMiss,
         MISS,
         Bar::Responses(2.7, servers::COREDNS),
+    ),
+    target(Scenario::Tls, "over TLS", Bar::Cost(1.0, servers::DNSDIST)),
+    target(Scenario::Tls, "over TLS", Bar::Cost(1.0, servers::UNBOUND)),
+    target(
+        Scenario::Https,
+        "over HTTPS",
+        Bar::Cost(1.0, servers::DNSDIST),
+    ),
+    target(
+        Scenario::Https,
+        "over HTTPS",
+        Bar::Cost(1.0, servers::UNBOUND),
     ),
     target(Scenario::Latency, HALF, Bar::Half(1.2, servers::NSD)),
     target(Scenario::Latency, HALF, Bar::Half(0.5, servers::COREDNS)),

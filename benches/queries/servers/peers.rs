@@ -6,6 +6,8 @@ use super::Place;
 use super::Plan;
 use super::Role;
 use super::Server;
+use crate::encrypted;
+use crate::encrypted::Encryption;
 use crate::names::Names;
 use crate::names::ZONE;
 
@@ -96,8 +98,19 @@ pub(crate) fn unbound(role: Role<'_>, place: Place) -> anyhow::Result<Option<Ser
         ),
     };
     let workers = place.workers;
+    let tls = place.encryption.map_or_else(String::new, |encryption| {
+        let port = encrypted::address(address).port();
+        let kind = match encryption {
+            Encryption::Tls => "tls",
+            Encryption::Https => "https",
+        };
+        format!(
+            "  interface: {ip}@{port}\n  {kind}-port: {port}\n  tls-service-pem: cert.pem\n  \
+             tls-service-key: key.pem\n"
+        )
+    });
     let configuration = format!(
-        "server:\n  interface: {ip}\n  port: {port}\n  username: \"\"\n  chroot: \"\"\n  \
+        "server:\n{tls}  interface: {ip}\n  port: {port}\n  username: \"\"\n  chroot: \"\"\n  \
          directory: \".\"\n  pidfile: \"\"\n  use-syslog: no\n  num-threads: {workers}\n  incoming-num-tcp: 100\n  \
          so-reuseport: yes\n  msg-cache-slabs: {workers}\n  rrset-cache-slabs: {workers}\n  \
          infra-cache-slabs: {workers}\n  module-config: \"iterator\"\n  minimal-responses: yes\n{role}\
@@ -163,10 +176,16 @@ pub(crate) fn dnsdist(role: Role<'_>, place: Place) -> anyhow::Result<Option<Ser
         0 => String::new(),
         kept => format!("getPool(\"\"):setCache(newPacketCache({kept}))\n"),
     };
+    let other = encrypted::address(address);
+    let tls = match place.encryption {
+        None => String::new(),
+        Some(Encryption::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')\n"),
+        Some(Encryption::Https) => format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')\n"),
+    };
     // It would ask its makers whether its version is safe.
     let configuration = format!(
         "setSecurityPollSuffix(\"\")\nsetLocal(\"{ip}:{port}\")\nsetMaxUDPOutstanding(65535)\n\
-         newServer{{address=\"127.0.0.1:{upstream}\", sockets=8, healthCheckMode=\"up\"}}\n{cache}"
+         newServer{{address=\"127.0.0.1:{upstream}\", sockets=8, healthCheckMode=\"up\"}}\n{cache}{tls}"
     );
     Plan {
         name: DNSDIST.to_owned(),
