@@ -95,7 +95,7 @@ old-member:
     PORTOLAN_OLD_MEMBER="$PWD/target/old-member/target/debug/portolan" \
         cargo nextest run --locked --test integration -E 'test(/^gossip::ages::/)'
 
-# Fuzz one target, from what was found before and from our own seeds: query, message.
+# Fuzz one target, from what was found before and from our own seeds: query, message, https, proxy.
 fuzz target seconds="600":
     mkdir -p fuzz/corpus/{{ target }}
     cargo +nightly fuzz run --fuzz-dir fuzz {{ target }} fuzz/corpus/{{ target }} fuzz/seeds/{{ target }} -- \

@@ -1,0 +1,38 @@
+//! A request of DNS over HTTPS: refused, or its message is treated as any query is.
+
+#![no_main]
+
+#[path = "../checks/query.rs"]
+mod query;
+#[path = "../../crates/server/src/https/request.rs"]
+mod request;
+
+use hyper::Request;
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|octets: &[u8]| {
+    let Some((head, body)) = parse(octets).map(Request::into_parts) else {
+        return;
+    };
+    if let Err(status) = request::forwarded_for(&head.headers) {
+        assert!(status.is_client_error());
+    }
+    match request::message(&head) {
+        Ok(message) => query::check(message.as_deref().unwrap_or(body)),
+        Err(status) => assert!(status.is_client_error()),
+    }
+});
+
+/// A request of HTTP/1.1, by the parser that hyper has.
+fn parse(octets: &[u8]) -> Option<Request<&[u8]>> {
+    let mut headers = [httparse::EMPTY_HEADER; 16];
+    let mut parsed = httparse::Request::new(&mut headers);
+    let httparse::Status::Complete(length) = parsed.parse(octets).ok()? else {
+        return None;
+    };
+    let mut request = Request::builder().method(parsed.method?).uri(parsed.path?);
+    for header in parsed.headers {
+        request = request.header(header.name, header.value);
+    }
+    request.body(&octets[length..]).ok()
+}
