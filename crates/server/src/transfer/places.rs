@@ -15,6 +15,8 @@ use tokio::sync::Semaphore;
 pub struct TransferPlaces {
     /// Those of all clients.
     all: Arc<Semaphore>,
+    /// Places to wait in.
+    waiting: Semaphore,
     /// Those of each client that has some.
     clients: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
 }
@@ -39,8 +41,12 @@ impl TransferPlaces {
     /// Transfers of one client at a time.
     pub const OF_CLIENT: usize = 4;
 
-    /// Waits for a place.
+    /// Transfers that wait at a time, each with its first message.
+    const WAITING: usize = 256;
+
+    /// Waits for a place; `None` if too many wait.
     pub(super) async fn enter(&self, client: IpAddr) -> Option<Place> {
+        let _waiting = self.waiting.try_acquire().ok()?;
         let own = self.of(client);
         // A client that has too many keeps nobody else waiting.
         let permit = Arc::clone(&own).acquire_owned().await.ok()?;
@@ -68,6 +74,7 @@ impl Default for TransferPlaces {
     fn default() -> Self {
         Self {
             all: Arc::new(Semaphore::new(Self::ALL)),
+            waiting: Semaphore::new(Self::WAITING),
             clients: Mutex::default(),
         }
     }
@@ -80,6 +87,19 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn those_that_wait_are_bounded() {
+        let places = Arc::new(TransferPlaces::default());
+        let mut transfers = tokio::task::JoinSet::new();
+        for _ in 0..TransferPlaces::OF_CLIENT + TransferPlaces::WAITING {
+            let places = Arc::clone(&places);
+            transfers.spawn(async move { places.enter([0; 4].into()).await });
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let one_more = timeout(Duration::from_secs(1), places.enter([0; 4].into())).await;
+        assert!(matches!(one_more, Ok(None)));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn nobody_has_all_places() {
