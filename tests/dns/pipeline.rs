@@ -282,6 +282,23 @@ fn a_view_has_the_queries_that_it_takes() -> anyhow::Result<()> {
 }
 
 #[test]
+fn what_acl_refuses_is_not_translated() -> anyhow::Result<()> {
+    let upstream = Upstream::start(|query| Reply::to(query).send())?;
+    for (action, expected) in [
+        ("block", ResponseCode::Refused),
+        ("filter", ResponseCode::NoError),
+    ] {
+        let server = server(
+            &upstream,
+            &format!("dns64 {{\n allow_ipv4\n }}\n acl {{\n {action} type AAAA\n }}"),
+        )?;
+        let response = server.udp().query("nas.test", RecordType::AAAA)?;
+        assert_eq!((rcode(&response), response.answers.len()), (expected, 0));
+    }
+    Ok(())
+}
+
+#[test]
 fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
     // It has IPv4 addresses for all names, IPv6 ones for `both`, and nothing for `gone`.
     let upstream = Upstream::start(|query| {

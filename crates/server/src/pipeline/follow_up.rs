@@ -52,8 +52,10 @@ impl Passage<'_> {
         // What was looked for in the cache is not what is asked next, and a lane would answer
         // by itself.
         *missed = None;
+        // What a guard refuses is not to be had by another question.
+        let is_of_guard = |plugin| self.block.guards().iter().any(|it| it.plugin() == plugin);
         let outcome = match passed {
-            Ok(outcome) if outcome.rcode.is_some() => outcome,
+            Ok(outcome) if outcome.rcode.is_some() && !is_of_guard(outcome.plugin) => outcome,
             Ok(outcome) => return Ok(outcome),
             Err(pending) => return Err(pending.leading_on()),
         };
