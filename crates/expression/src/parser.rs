@@ -429,7 +429,13 @@ fn adapt(text: &mut Text, fact: &Text, at: usize) -> Result<(), ExpressionError>
             }
         }
         TextFact::Type | TextFact::Class => text.make_ascii_uppercase(),
-        TextFact::Protocol => text.make_ascii_lowercase(),
+        TextFact::Protocol => {
+            text.make_ascii_lowercase();
+            if !matches!(text.as_str(), "udp" | "tcp") {
+                let remedy = "it is 'udp' or 'tcp', and 'tcp' for encrypted clients";
+                return Err(error(at, format!("proto() is never '{text}': {remedy}")));
+            }
+        }
         TextFact::Address(_) => {
             let address: IpAddr = text.parse().map_err(|_| {
                 let remedy = "a range is written incidr(client_ip(), '192.0.2.0/24')";

@@ -7,6 +7,12 @@ use proptest::proptest;
 use super::*;
 
 #[test]
+fn a_protocol_that_is_never_told_is_a_mistake() {
+    let error = Expression::parse("proto() == 'tls'").unwrap_err();
+    assert!(error.to_string().contains("never 'tls'"), "{error}");
+}
+
+#[test]
 fn conditions_are_about_the_query() {
     for (condition, expected) in [
         ("true", true),
