@@ -223,6 +223,16 @@ fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result
 }
 
 #[test]
+fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyhow::Result<()> {
+    let Some(engine) = Engine::of_this_machine()? else {
+        return Ok(());
+    };
+    let container = engine.run(&["--hostname", "stopped"])?;
+    container.stop()?;
+    start("{hostname}.lan\nlinger until-removed")?.await_host("stopped.lan")
+}
+
+#[test]
 fn what_somebody_wrote_out_comes_first() -> anyhow::Result<()> {
     let Some(engine) = Engine::of_this_machine()? else {
         return Ok(());

@@ -616,6 +616,7 @@ impl Inventory {
                 }
             }
             Some(_) => {}
+            None if container.has_no_rows() => {}
             None => self.unseen.note(&container.name, networks, wanted),
         }
         let addresses = networks.addresses(wanted);
@@ -761,10 +762,11 @@ impl Inventory {
         let has_left = has_left && container.has_own_target(&self.config);
         let left = container.addresses.as_ref().filter(|_| has_left);
         self.vacant.note(id, left);
-        let runs = container.process == Process::Running;
+        let matters =
+            container.process == Process::Running || container.lacks_kept_names(&self.config);
         // An inspection is asked for once, whatever it says.
         let is_over = container.has_no_rows() && !self.config.needs_details();
-        if container.served.is_none() && (!runs || is_over && !container.may_replace) {
+        if container.served.is_none() && (!matters || is_over && !container.may_replace) {
             self.containers.remove(id);
         } else {
             container.ask(id, &self.config, now, actions);

@@ -209,6 +209,14 @@ impl Container {
         config.keeps_stopped && !self.has_own_target(config)
     }
 
+    /// Whether it was found stopped, and may have names that stay and take an inspection.
+    pub(super) fn lacks_kept_names(&self, config: &Config) -> bool {
+        !matches!(self.process, Process::Running | Process::Removed)
+            && self.is_kept_stopped(config)
+            && config.needs_details()
+            && self.details.is_none()
+    }
+
     /// Whether its names stay while its engine is about to start it again: it
     /// is not stopped. Not where only healthy containers are wanted, and not
     /// where nothing is to outlive a process.
@@ -230,7 +238,7 @@ impl Container {
             Process::Ended => self.is_kept_restarting(config) && !self.is_kept_stopped(config),
             Process::Restarting | Process::Stopped | Process::Removed => false,
         };
-        if !is_wanted {
+        if !is_wanted && !self.lacks_kept_names(config) {
             self.inspection = Inspection::Idle;
             return;
         }
