@@ -85,6 +85,29 @@ fn told(response: &Message) -> String {
 }
 
 #[test]
+fn a_zone_that_nobody_copies_begins_with_the_serial_of_its_file() -> anyhow::Result<()> {
+    let metrics = free_port();
+    let hosts = "hosts {\n 192.0.2.9 nas.example.org\n }";
+    let _server = serve(
+        "",
+        &format!("example.org:PORT {{\n file db\n {hosts}\n prometheus 127.0.0.1:{metrics}\n}}"),
+    )?;
+    let serial = || {
+        sum(
+            &get(metrics, "/metrics").ok()?.1,
+            "portolan_zone_serial",
+            &[],
+        )
+        .ok()
+    };
+    assert_eq!(
+        wait_for(|| serial().filter(|serial| *serial > 0.0)),
+        Some(1.0)
+    );
+    Ok(())
+}
+
+#[test]
 fn a_zone_answers_and_leads_to_other_blocks() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let corefile = format!(

@@ -153,7 +153,7 @@ impl ZoneOrigins {
         let layers = local.layers.to_vec();
         let names = Names::new(Arc::clone(&self.table), layers, made::aliases(block));
         let keys = block.keys.iter().map(|key| format!("{:?}", key.value));
-        let numbers = self.numbers.of(keys.collect());
+        let numbers = self.numbers.of(keys.collect(), !block.transfer.is_empty());
         let families = self.families.of_block(block)?;
         let around = (local.startup, local.versions);
         let assembly = Assembly::new(given, names, around, numbers, served.clone(), families);

@@ -15,7 +15,12 @@ use super::Numbering;
 
 /// The serials of the zones of one server block. Clones are the same.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Numbers(Arc<Mutex<All>>);
+pub(super) struct Numbers {
+    /// The serials.
+    all: Arc<Mutex<All>>,
+    /// Whether other servers may have copies of the zones.
+    is_transferred: bool,
+}
 
 /// All serials of a block.
 #[derive(Debug, Default)]
@@ -28,7 +33,7 @@ struct All {
 
 /// The serials of all blocks, by their keys.
 #[derive(Debug, Default)]
-pub(super) struct AllNumbers(Mutex<BTreeMap<String, Numbers>>);
+pub(super) struct AllNumbers(Mutex<BTreeMap<String, Arc<Mutex<All>>>>);
 
 /// The serial of a zone.
 #[derive(Debug)]
@@ -52,11 +57,15 @@ impl Numbers {
         versions: Option<&Versions>,
     ) -> u32 {
         let (apex, content, given) = (base.apex(), merged.digest(), base.soa().serial);
+        // To secondaries and members the serial of a file stands for the file alone. Where there
+        // are none, it is that of the first version, whatever is merged in.
+        let is_shared = self.is_transferred || versions.is_some();
+        let first = if is_shared { base.digest() } else { content };
         let mut all = self.lock();
         let copy = all.copies.remove(apex);
         let number = all.given.entry(apex.clone()).or_insert_with(|| Number {
             serials: match numbering {
-                Numbering::Origin | Numbering::Copied => Serials::new(given, base.digest()),
+                Numbering::Origin | Numbering::Copied => Serials::new(given, first),
                 Numbering::Clock => Serials::new(seconds.wrapping_sub(1), !content),
             },
             apart: BTreeMap::new(),
@@ -119,7 +128,7 @@ impl Numbers {
 
     /// All serials, locked.
     fn lock(&self) -> MutexGuard<'_, All> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -127,9 +136,12 @@ impl Numbers {
 
 impl AllNumbers {
     /// The serials of the block with these keys.
-    pub(super) fn of(&self, keys: String) -> Numbers {
+    pub(super) fn of(&self, keys: String, is_transferred: bool) -> Numbers {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.entry(keys).or_default().clone()
+        Numbers {
+            all: Arc::clone(all.entry(keys).or_default()),
+            is_transferred,
+        }
     }
 }
 
