@@ -75,6 +75,8 @@ struct Upkeep<'c> {
     apex: &'c Name,
     /// The zone, if it ever came.
     zone: Option<Arc<Zone>>,
+    /// Whether the store lacks it, and has an older one or none.
+    is_unsaved: bool,
     /// When to do what.
     schedule: Schedule,
     /// Shows when it expires.
@@ -162,6 +164,7 @@ impl Copies {
             all: &self,
             apex,
             zone: None,
+            is_unsaved: false,
             schedule: Schedule::new(now()),
             end: self.parts.expires.of(apex, &self.primaries),
             told: None,
@@ -242,14 +245,14 @@ impl Upkeep<'_> {
             Ok(Some(zone)) => {
                 let zone = Arc::new(zone);
                 self.confirmed(&zone.soa());
-                self.serve(Arc::clone(&zone));
-                self.save(&zone).await;
+                self.serve(zone);
+                self.is_unsaved = true;
+                self.store().await;
                 self.told = None;
             }
             Ok(None) => {
-                self.schedule
-                    .confirmed(&self.times().unwrap_or_default(), now());
-                self.confirm().await;
+                self.confirmed(&self.times().unwrap_or_default());
+                self.store().await;
                 // It may have expired.
                 if let Some(zone) = self.zone.clone()
                     && self.all.outlet.borrow().zone(self.apex).is_none()
@@ -399,27 +402,19 @@ impl Upkeep<'_> {
             .send_modify(|zones| zones.insert(self.apex.clone(), Err(Absence::Expired)));
     }
 
-    /// Stores a new copy.
-    async fn save(&self, zone: &Arc<Zone>) {
-        let zone = Arc::clone(zone);
-        self.write(move |store| store.save(&zone, unix_seconds()))
-            .await;
-    }
-
-    /// Notes in the store that the copy is confirmed.
-    async fn confirm(&self) {
-        let apex = self.apex.clone();
-        self.write(move |store| store.confirm(&apex, unix_seconds()))
-            .await;
-    }
-
-    /// Writes to the store, if there is one.
-    async fn write(&self, write: impl FnOnce(&Store) -> std::io::Result<()> + Send + 'static) {
-        let Some(store) = self.all.store.clone() else {
+    /// Notes in the store, if there is one, that the copy is confirmed. It is saved first where
+    /// the store lacks it: an older one must not pass for confirmed.
+    async fn store(&mut self) {
+        let (Some(store), Some(zone)) = (self.all.store.clone(), self.zone.clone()) else {
             return;
         };
-        let file = store.path(self.apex);
-        let written = tokio::task::spawn_blocking(move || write(&store)).await;
+        let (file, is_unsaved) = (store.path(self.apex), self.is_unsaved);
+        let write = move || match is_unsaved {
+            true => store.save(&zone, unix_seconds()),
+            false => store.confirm(zone.apex(), unix_seconds()),
+        };
+        let written = tokio::task::spawn_blocking(write).await;
+        self.is_unsaved = !matches!(written, Ok(Ok(())));
         if let Ok(Err(error)) = written {
             let (zone, file) = (self.apex, file.display());
             warn!(%zone, %file, %error, "copy not stored");

@@ -64,6 +64,7 @@ impl Store {
     /// happens.
     pub(crate) fn save(&self, zone: &Zone, confirmed: u64) -> io::Result<()> {
         let path = self.path(zone.apex());
+        fs::create_dir_all(&self.directory)?;
         let aside = path.with_extension("tmp");
         let mut out = BufWriter::new(File::create(&aside)?);
         write!(out, "{MARK}{VERSION}\n{CONFIRMED}{confirmed:020}\n")?;

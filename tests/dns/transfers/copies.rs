@@ -289,14 +289,35 @@ fn timing_a_check_that_fails_after_notify_is_made_again_after_retry() -> anyhow:
 }
 
 #[test]
+fn timing_a_confirmation_puts_the_end_off_and_saves_what_could_not_be_saved() -> anyhow::Result<()>
+{
+    let (directory, at, metrics) = (tempfile::tempdir()?, place(), free_port());
+    let store = directory.path().join("copies");
+    std::fs::write(&store, "in the way")?;
+    let _primary = primary(at, &zone(1, 6, 1))?;
+    let copy = Server::start(&format!(
+        "example.org:PORT {{\n secondary {{\n transfer from {at}\n store {}\n }}\n \
+         prometheus 127.0.0.1:{metrics}\n}}\n",
+        store.display()
+    ))?;
+    copy.process().wait_for_line("copy not stored")?;
+    let end = || figure(metrics, "portolan_zone_expires_timestamp_seconds", &[]);
+    let first = end()?;
+    std::fs::remove_file(&store)?;
+    wait_for(|| end().ok().filter(|end| *end > first)).context("the end stays")?;
+    wait_for(|| store.join("example.org.zone").exists().then_some(())).context("not saved")
+}
+
+#[test]
 fn a_stored_copy_is_served_without_the_primary() -> anyhow::Result<()> {
     let store = tempfile::tempdir()?;
     let at = place();
     let process = primary(at, &zone(7, 86400, 7))?;
-    let line = format!("store {}", store.path().display());
+    let store = store.path().join("copies");
+    let line = format!("store {}", store.display());
     let copy = secondary(&[at], &line)?;
     await_address(&copy, 7)?;
-    let file = store.path().join("example.org.zone");
+    let file = store.join("example.org.zone");
     wait_for(|| file.exists().then_some(())).context("nothing is stored")?;
     drop((copy, process));
     let copy = secondary(&[at], &line)?;
