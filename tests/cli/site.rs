@@ -5,12 +5,8 @@ use std::io::Read as _;
 use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::UdpSocket;
 use std::process::Command;
 use std::process::Stdio;
-use std::sync::atomic::AtomicU16;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -299,18 +295,7 @@ pub(crate) fn finish(mut command: Command, input: &str) -> anyhow::Result<Ended>
 /// A port that is free for UDP and TCP on all addresses just now, below those
 /// that the system gives to clients.
 pub(crate) fn choose_port() -> u16 {
-    static TRIES: AtomicU16 = AtomicU16::new(0);
-    // Tests run in processes of their own, one after the other in number.
-    let start = u16::try_from(std::process::id() % 1_000).unwrap_or_default() * 20;
-    for _ in 0..20_000 {
-        let step = TRIES.fetch_add(1, Ordering::Relaxed);
-        let port = 10_000 + start.wrapping_add(step) % 20_000;
-        let any = (Ipv4Addr::UNSPECIFIED, port);
-        if UdpSocket::bind(any).is_ok() && TcpListener::bind(any).is_ok() {
-            return port;
-        }
-    }
-    panic!("no port is free");
+    portolan_testkit::process::free_port()
 }
 
 /// Fails unless a response has this code.

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_testkit::process::wait_for;
 
 use super::engine::Engine;
 use super::server::Server;
@@ -64,6 +65,8 @@ fn hostile_labels_are_told_once_counted_and_else_ignored() -> anyhow::Result<()>
         let container = engine.run_named(&format!("{good},{label}"))?;
         server.await_host(&good)?;
         told += 1;
+        // The log is written by a thread of its own.
+        wait_for(|| (server.count_lines("labels that cannot be used") >= told).then_some(()));
         let lines = server.count_lines("labels that cannot be used");
         ensure!(
             lines == told,

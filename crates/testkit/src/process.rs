@@ -10,6 +10,9 @@ use std::net::SocketAddr;
 use std::net::TcpListener;
 use std::net::UdpSocket;
 use std::ops::Range;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::SocketAddr as UnixAddr;
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::path::PathBuf;
 use std::process::Child;
@@ -311,7 +314,7 @@ pub fn wait_for<T>(mut ask: impl FnMut() -> Option<T>) -> Option<T> {
 /// A port that is free for UDP and TCP just now.
 ///
 /// It is none of those that the system itself gives to sockets: such a one may
-/// be somebody's by the time that it is used.
+/// be somebody's by the time that it is used. No other test is given it while this one runs.
 ///
 /// # Panics
 ///
@@ -322,11 +325,26 @@ pub fn free_port() -> u16 {
         let offset = chance.hash_one(attempt) % u64::from(OWN_PORTS.end - OWN_PORTS.start);
         let port = OWN_PORTS.start + u16::try_from(offset).expect("fewer than 65,536 ports");
         let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
-        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
+        if reserve(port).is_ok()
+            && TcpListener::bind(address).is_ok()
+            && UdpSocket::bind(address).is_ok()
+        {
             return port;
         }
     }
     panic!("no port is free for UDP and TCP");
+}
+
+/// Keeps other tests from a port until this process ends, by a socket that is named after it.
+fn reserve(port: u16) -> std::io::Result<()> {
+    static RESERVED: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
+    let name = UnixAddr::from_abstract_name(format!("portolan-test-port-{port}"))?;
+    let socket = UnixDatagram::bind_addr(&name)?;
+    RESERVED
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .push(socket);
+    Ok(())
 }
 
 /// Lets this process have as many files open as the system allows it to, and

@@ -100,7 +100,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_zone_without_a_version_is_to_be_asked_for_again() -> anyhow::Result<()> {
+fn timing_a_zone_without_a_version_is_to_be_asked_for_again() -> anyhow::Result<()> {
     // It is asked for its serial first, and never answers.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
     let corefile = format!(
@@ -118,9 +118,9 @@ fn a_zone_without_a_version_is_to_be_asked_for_again() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_restart_goes_on_above_the_serials_of_secondaries() -> anyhow::Result<()> {
+fn timing_a_restart_goes_on_above_the_serials_of_secondaries() -> anyhow::Result<()> {
     // The serial of the secondary, which names have brought there before the restart.
-    let copy: u32 = 1_900_000_000;
+    let copy = u32::try_from(std::time::UNIX_EPOCH.elapsed()?.as_secs())? + 100_000_000;
     let numbers = [copy, 2, 3, 4, 5].map(u32::to_be_bytes);
     let soa = [&[0, 0], numbers.as_flattened()].concat();
     let secondary = Upstream::start(move |query| {

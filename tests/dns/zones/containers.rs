@@ -165,7 +165,7 @@ fn a_zone_is_made_of_the_names_known_here() -> anyhow::Result<()> {
 }
 
 #[test]
-fn many_changes_are_few_versions() -> anyhow::Result<()> {
+fn timing_many_changes_are_few_versions() -> anyhow::Result<()> {
     let engine = FakeEngine::apart()?;
     let server = server(&engine, "", "", "file db example.org")?;
     let first = serial(&server, "example.org")?;
