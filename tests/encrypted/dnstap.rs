@@ -15,6 +15,7 @@ use super::home::WEB;
 use super::home::ask;
 use super::home::has;
 use super::home::tcp;
+use crate::cli::site::run;
 use crate::support::needs;
 
 #[test]
@@ -95,4 +96,13 @@ fn no_query_waits_for_a_collector_that_is_away() -> anyhow::Result<()> {
     let dropped = home.site.metric("portolan_dnstap_dropped_total")?;
     ensure!((400.0..600.0).contains(&dropped), "{dropped}");
     Ok(())
+}
+
+#[test]
+fn check_misses_the_directory_of_a_file() -> anyhow::Result<()> {
+    let corefile = ". {\n dnstap file://gone/tap\n whoami\n}";
+    has(
+        &run(&["check"], &[("Corefile", corefile)])?.stderr,
+        "its directory is missing",
+    )
 }

@@ -147,7 +147,7 @@ fn only_the_last_forwarded_address_counts_and_only_from_a_proxy() -> anyhow::Res
             )?;
         }
     }
-    Ok(())
+    home.await_metric("portolan_proxy_headers_refused_total", 2.0)
 }
 
 #[test]

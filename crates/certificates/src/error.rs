@@ -12,6 +12,13 @@ pub enum LoadError {
     /// A file or a directory cannot be read.
     #[error("{}: {}{}", .0.display(), .1, remedy(.1))]
     Unreadable(PathBuf, io::Error),
+    /// Traefik's file is closed to this user. Traefik refuses one that is open to others.
+    #[error(
+        "{}: permission denied: start the server as root while the file is there, or with \
+         --user root; do not change the file's mode",
+        .0.display()
+    )]
+    TraefikClosed(PathBuf),
     /// The certificate or its key is refused.
     #[error(transparent)]
     Refused(#[from] CertificateError),
@@ -33,9 +40,11 @@ pub enum LoadError {
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::PermissionDenied => {
-            ": let the server's user read it, or start the server with --user root"
+            ": let the server's user read it, or start the server as root with --user root"
         }
-        io::ErrorKind::IsADirectory => ": a mount makes one where its source does not exist",
+        io::ErrorKind::IsADirectory => {
+            ": name a file; a mount makes a directory where its source does not exist"
+        }
         _ => "",
     }
 }

@@ -37,7 +37,7 @@ pub enum Flaw {
     Ed25519,
     /// Its chain leads to no authority of the system.
     #[error(
-        "leads to no authority that this system trusts: Android with a typed name refuses it, \
+        "is not valid by the authorities of this system: Android with a typed name refuses it, \
          other clients need its root installed; if it is from a public authority, name the file \
          with the full chain"
     )]

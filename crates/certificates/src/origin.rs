@@ -44,7 +44,7 @@ impl Origin {
         let (path, entries) = match self {
             Self::SelfSigned => return Ok(vec![self_signed()?]),
             Self::Files { chain, key } => return Ok(vec![pair(chain, key, open)]),
-            Self::Traefik(path) => (path, traefik::parse(path, &open.read(path)?)?),
+            Self::Traefik(path) => (path, traefik::read(path, open)?),
             Self::Caddy(path) => {
                 // Caddy replaces its files: open ones would be of no use.
                 let read =

@@ -55,7 +55,7 @@ impl Store {
         };
         let mut seen = Seen::default();
         seen.stamps = store.origin.stamps(&seen.open);
-        let errors = store.read(&mut seen.open).errors;
+        let errors = store.read(&mut seen.open, false).errors;
         store.seen = Mutex::new(seen);
         (store, errors)
     }
@@ -80,7 +80,7 @@ impl Store {
         if !has_changed && !seen.is_in_doubt {
             return Refreshed::default();
         }
-        let mut refreshed = self.read(&mut seen.open);
+        let mut refreshed = self.read(&mut seen.open, self.certificates.load().is_empty());
         seen.stamps = stamps;
         seen.is_in_doubt = has_changed && !refreshed.errors.is_empty();
         if has_changed {
@@ -89,11 +89,13 @@ impl Store {
         refreshed
     }
 
-    /// Reads the files, and takes what can be used.
-    fn read(&self, open: &mut OpenFiles) -> Refreshed {
+    /// Reads the files, and takes what can be used. A store that `is_waiting` is known to be empty.
+    fn read(&self, open: &mut OpenFiles, is_waiting: bool) -> Refreshed {
         let mut refreshed = Refreshed::default();
         let entries = match self.origin.read(open) {
             Ok(entries) => entries,
+            // Traefik writes its account before its first certificate.
+            Err(LoadError::Empty(_)) if is_waiting => return refreshed,
             Err(error) => {
                 refreshed.errors.push(error);
                 return refreshed;

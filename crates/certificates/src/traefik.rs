@@ -1,5 +1,6 @@
 //! Traefik's `acme.json`: certificates by resolver, each with its key, as base64 of PEM.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::path::PathBuf;
 
@@ -11,14 +12,21 @@ use serde_json::Value;
 use crate::Certificate;
 use crate::LoadError;
 use crate::certificate::Entry;
+use crate::files::OpenFiles;
 
-/// The certificates in the text of the file at `path`.
-pub(crate) fn parse(path: &Path, text: &[u8]) -> Result<Vec<Entry>, LoadError> {
+/// The certificates in the file.
+pub(crate) fn read(path: &Path, open: &mut OpenFiles) -> Result<Vec<Entry>, LoadError> {
+    let text = open.read(path).map_err(|error| match error {
+        LoadError::Unreadable(path, error) if error.kind() == ErrorKind::PermissionDenied => {
+            LoadError::TraefikClosed(path)
+        }
+        other => other,
+    })?;
     // Traefik begins with an empty file.
     if text.trim_ascii().is_empty() {
         return Ok(Vec::new());
     }
-    let resolvers: Value = serde_json::from_slice(text)
+    let resolvers: Value = serde_json::from_slice(&text)
         .map_err(|error| LoadError::NotTraefik(path.to_owned(), error.to_string()))?;
     let mut entries = Vec::new();
     for (resolver, stored) in resolvers.as_object().into_iter().flatten() {

@@ -143,7 +143,7 @@ impl Watcher {
                 info!(
                     plugin = "tls",
                     name = certificate.label(),
-                    "certificate renewed"
+                    "certificate loaded"
                 );
             }
             for error in refreshed.errors {

@@ -77,14 +77,17 @@ fn read_key(text: &str, default_port: u16) -> Result<Key, String> {
     };
     if parts.zone.is_empty() {
         return Err(match parts.port {
-            Some(port) => {
-                format!("zone is not a valid domain name:  (empty zone; did you mean '.:{port}'?)")
+            Some(_) => {
+                format!(
+                    "zone is not a valid domain name:  (empty zone; did you mean '{}'?)",
+                    root_key(scheme, port)
+                )
             }
             None => "zone is not a valid domain name:  (empty zone; the root is '.')".to_owned(),
         });
     }
     let zones = expand(parts.zone).map_err(|error| match bracketed(parts.zone) {
-        Some(address) => listen_there(address, port),
+        Some(address) => listen_there(address, &root_key(scheme, port)),
         None => error.to_string(),
     })?;
     Ok(Key {
@@ -94,6 +97,14 @@ fn read_key(text: &str, default_port: u16) -> Result<Key, String> {
     })
 }
 
+/// The key for all names.
+fn root_key(scheme: Scheme, port: u16) -> String {
+    match scheme {
+        Scheme::Dns => format!(".:{port}"),
+        _ => format!("{}://.:{port}", scheme.as_str()),
+    }
+}
+
 /// The address in brackets.
 fn bracketed(zone: &str) -> Option<IpAddr> {
     let address = zone.strip_prefix('[')?.strip_suffix(']')?;
@@ -101,13 +112,13 @@ fn bracketed(zone: &str) -> Option<IpAddr> {
 }
 
 /// Says how a block listens on an address.
-fn listen_there(address: IpAddr, port: u16) -> String {
+fn listen_there(address: IpAddr, key: &str) -> String {
     let bind = if address.is_unspecified() {
         String::new()
     } else {
         format!(" and in the block 'bind {address}'")
     };
-    format!("a key is a zone, not an address: to listen on {address}, write '.:{port}'{bind}")
+    format!("a key is a zone, not an address: to listen on {address}, write '{key}'{bind}")
 }
 
 /// Reads a scheme. To serve an encrypted one in the clear would be worse than not to
@@ -149,8 +160,8 @@ fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
     }
     if let Ok(address) = zone.parse::<Ipv4Addr>() {
         let mut message = format!(
-            "'{zone}' is served as the zone '{zone}.': to listen there, write '.:{}'",
-            key.port
+            "'{zone}' is served as the zone '{zone}.': to listen there, write '{}'",
+            root_key(key.scheme, key.port)
         );
         if !address.is_unspecified() {
             message.push_str(&format!(
@@ -161,8 +172,8 @@ fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
     }
     if zone == "*" {
         let message = format!(
-            "'*' holds no name but itself: write '.:{}', which holds all names",
-            key.port
+            "'*' holds no name but itself: write '{}', which holds all names",
+            root_key(key.scheme, key.port)
         );
         sink.warn(&token.position, message);
     }

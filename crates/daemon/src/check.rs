@@ -23,7 +23,7 @@ use crate::load::{LoadError, Origin};
 use crate::pipeline::check_zones;
 use crate::source::Directives;
 use crate::terminal::{complain, print};
-use crate::{addresses, translate};
+use crate::{addresses, dnstap, translate};
 
 /// Checks the file named, or the one that would be served: prints warnings
 /// and the order of stages, or every mistake. For programs it is all in JSON.
@@ -104,6 +104,13 @@ fn refused_here(config: &Config) -> Vec<(Position, anyhow::Error)> {
             && let Err(error) = listen_here(&block.bind)
         {
             refused.push((first.position.clone(), error));
+        }
+        for tap in &block.dnstap {
+            refused.extend(
+                dnstap::check(tap)
+                    .err()
+                    .map(|error| (tap.position.clone(), error)),
+            );
         }
         for source in directives.sources(block) {
             if let Err(error) = source.check() {

@@ -1,5 +1,6 @@
 //! The `dnstap` directive at work.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -73,6 +74,17 @@ impl QueryLog for Tap {
         });
         self.output.send(&frames, self.capacity);
     }
+}
+
+/// Whether the endpoint of a directive can be had. No file is made.
+pub(crate) fn check(directive: &Dnstap) -> anyhow::Result<()> {
+    if let Destination::File(path) = destination(&directive.endpoint)? {
+        let is_there = std::path::absolute(&path)?
+            .parent()
+            .is_some_and(Path::is_dir);
+        anyhow::ensure!(is_there, "{}: its directory is missing", path.display());
+    }
+    Ok(())
 }
 
 /// Where the messages for an endpoint go.

@@ -73,11 +73,17 @@ enum Fault {
     /// It has no key.
     #[error("no private key in it: one has to be in PEM form, without a passphrase")]
     NoKey,
-    /// The certificate or the key in it is refused.
+    /// An authority in it is refused.
     #[error("{0}")]
     Refused(rustls::Error),
+    /// The key in it is of a kind that cannot sign here.
+    #[error("its key cannot be used: take P-256, P-384, or RSA of 2,048 to 4,096 bits")]
+    UnfitKey,
+    /// The certificate in it cannot be shown.
+    #[error("its certificate has to be of version 3, which a subjectAltName makes it ({0})")]
+    UnfitCertificate(rustls::Error),
     /// The certificate in it is that of another key.
-    #[error("its certificate does not belong to the key in {}", .0.display())]
+    #[error("its certificate does not belong to the key in {}; of a chain it is the first", .0.display())]
     OtherKey(PathBuf),
 }
 
@@ -102,8 +108,10 @@ impl Identity<'_> {
             rustls::Error::InconsistentKeys(_) => {
                 Fault::OtherKey(self.key.to_owned()).in_file(self.certificate)
             }
-            rustls::Error::InvalidCertificate(_) => Fault::Refused(error).in_file(self.certificate),
-            _ => Fault::Refused(error).in_file(self.key),
+            rustls::Error::InvalidCertificate(_) => {
+                Fault::UnfitCertificate(error).in_file(self.certificate)
+            }
+            _ => Fault::UnfitKey.in_file(self.key),
         }
     }
 }
@@ -200,7 +208,8 @@ fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Fault> {
 /// The first private key of a text.
 fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, Fault> {
     PrivateKeyDer::from_pem_slice(without_bom(text)).map_err(|error| match error {
-        pem::Error::NoItemsFound => Fault::NoKey,
+        // A key of PKCS #1 with a passphrase has headers where base64 is expected.
+        pem::Error::NoItemsFound | pem::Error::Base64Decode(_) => Fault::NoKey,
         error => error.into(),
     })
 }
@@ -278,7 +287,11 @@ mod tests {
             (&ours.certificate, &other.key, Some("cert: its certificate")),
             (&ours.certificate, "", Some("key: no private key in it")),
             (&ours.certificate, &locked, Some("without a passphrase")),
-            (&ours.certificate, bad_key, Some("key: ")),
+            (
+                &ours.certificate,
+                bad_key,
+                Some("key: its key cannot be used"),
+            ),
             (&ours.key, &ours.key, Some("cert: no certificate in it")),
         ] {
             fs::write(&certificate, certificate_text).unwrap();

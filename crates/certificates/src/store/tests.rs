@@ -17,6 +17,8 @@ fn half_a_file_of_traefik_is_no_error_until_it_stays() {
     let (store, errors) = Store::load(Origin::Traefik(path.clone()));
     assert!(matches!(errors[..], [LoadError::Empty(_)]), "{errors:?}");
 
+    fs::write(&path, acme(&[])).unwrap();
+    assert_eq!([(); 2].map(|()| store.refresh().errors.len()), [0, 0]);
     let text = acme(&[("a", &identity("a.example"))]);
     fs::write(&path, &text).unwrap();
     assert_eq!(store.refresh().renewed.len(), 1);

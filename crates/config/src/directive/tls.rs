@@ -145,6 +145,13 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             .sink
             .warn(&directive.name.position, ANY_CLIENT.to_owned());
     }
+    if tls.client_auth == ClientAuth::No && tls.authorities.is_some() {
+        let message = "no client is asked for a certificate: write 'client_auth \
+                       require_and_verify', or name no authorities";
+        scope
+            .sink
+            .warn(&directive.name.position, message.to_owned());
+    }
     // TOML has no order among keys.
     tls.certificates
         .sort_by_key(|certificate| match certificate {

@@ -92,6 +92,12 @@ fn what_is_unsafe_or_without_effect_is_doubted() {
             "tls self {\n client_auth require_and_verify\n}",
             "write 'client_ca FILE'",
         ),
+        (
+            "tls://.",
+            "tls a b c",
+            "no client is asked for a certificate",
+        ),
+        ("tls://0.0.0.0", "tls self", "write 'tls://.:853'"),
         (".", "https", "write 'https://.' beside"),
         (
             "tls://.",

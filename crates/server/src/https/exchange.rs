@@ -1,8 +1,11 @@
 //! From a request to its response (RFC 8484 §4).
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use http_body_util::Full;
+use hyper::HeaderMap;
 use hyper::Request;
 use hyper::Response;
 use hyper::StatusCode;
@@ -66,11 +69,7 @@ async fn answer(
 ) -> Result<Vec<u8>, StatusCode> {
     let (head, body) = request.into_parts();
     let in_url = request::message(&head);
-    let proxies = connection.settings.proxies.as_ref();
-    let told = match proxies.is_some_and(|it| it.allowed.contain(connection.client.ip())) {
-        true => request::forwarded_for(&head.headers)?,
-        false => None,
-    };
+    let client = client(connection, &head.headers)?;
     // No bound counts it while the body or an upstream is waited for.
     drop(head);
     let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
@@ -92,7 +91,7 @@ async fn answer(
     }
     connection.room().await;
     let is_padded = connection.pads(&message);
-    let handled = connection.handle(&message, told.unwrap_or(connection.client));
+    let handled = connection.handle(&message, client);
     drop((message, share));
     let response = match handled {
         (Step::Respond, response) => Some(response),
@@ -101,6 +100,29 @@ async fn answer(
     };
     let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
     Ok(padded(response, is_padded))
+}
+
+/// Who asks: the sender, or whom it tells of if it is a proxy.
+fn client(connection: &Connection, headers: &HeaderMap) -> Result<SocketAddr, StatusCode> {
+    let sender = connection.client;
+    let Some(proxies) = &connection.settings.proxies else {
+        return Ok(sender);
+    };
+    let told = request::forwarded_for(headers);
+    if proxies.allowed.contain(sender.ip()) {
+        return Ok(told?.unwrap_or(sender));
+    }
+    if told != Ok(None) {
+        connection
+            .listening
+            .shared
+            .families
+            .listeners
+            .headers_refused
+            .inc();
+        tracing::debug!(%sender, "X-Forwarded-For from outside of proxyproto's allow");
+    }
+    Ok(sender)
 }
 
 /// Reads a body as long as a message at most.
