@@ -94,7 +94,7 @@ fn measure(options: &Options) -> anyhow::Result<()> {
                 all.push(results);
             }
             None => println!(
-                "\n{}: left out, knotd or the client is not installed",
+                "\n{}: left out, knotd or openssl is not installed",
                 scenario.word()
             ),
         }

@@ -1,17 +1,45 @@
-//! Clients that encrypt: dnsperf for queries, OpenSSL for handshakes.
+//! Clients that encrypt. dnsperf 2.10 will not do: it loses responses of HTTP/2 that share a
+//! record of TLS, and stalls where it has one query outstanding.
 
-use std::fs;
+use std::io::Read as _;
+use std::io::Write as _;
 use std::net::SocketAddr;
+use std::net::TcpStream;
 use std::process::Command;
-use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use anyhow::bail;
+use portolan_testkit::process::PATIENCE;
 use portolan_testkit::process::clock;
-use tempfile::NamedTempFile;
+use portolan_testkit::tls::Identity;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::ClientConnection;
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::StreamOwned;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
 use crate::generator::Counts;
-use crate::names::Names;
+use crate::generator::Queries;
+use crate::names::ZONE;
+
+/// The certificate of all servers.
+pub(crate) static IDENTITY: LazyLock<Identity> =
+    LazyLock::new(|| Identity::self_signed(&[ZONE]).expect("the zone is a name"));
+
+/// The variable that hands it to the process of the client.
+pub(crate) const CERTIFICATE: &str = "PORTOLAN_BENCH_CERTIFICATE";
+
+/// A connection with one query outstanding.
+struct Connection {
+    /// The connection.
+    stream: StreamOwned<ClientConnection, TcpStream>,
+    /// The id of its next stream, if it speaks HTTP/2.
+    next: Option<u32>,
+}
 
 /// What a server speaks beside plain DNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,48 +56,38 @@ pub(crate) fn address(plain: SocketAddr) -> SocketAddr {
     SocketAddr::new(plain.ip(), 61_000 + plain.port() % 4_500)
 }
 
-/// Asks on ten connections, one query at a time on each. Each has a process of its own: dnsperf
-/// 2.10 loses responses of HTTP/2 that share a record of TLS.
+/// Asks on ten connections. Their handshakes are part of what the server is charged.
 pub(crate) fn ask(
     plain: SocketAddr,
     encryption: Encryption,
-    names: &Names,
+    queries: &mut Queries,
     length: Duration,
 ) -> anyhow::Result<Counts> {
-    let (server, file) = (address(plain), NamedTempFile::new()?);
-    fs::write(&file, names.questions())?;
-    let mode = match encryption {
-        Encryption::Tls => "dot",
-        Encryption::Https => "doh",
-    };
-    let (ip, port, seconds) = (server.ip(), server.port(), length.as_secs_f64());
-    let arguments = format!(
-        "-m {mode} -s {ip} -p {port} -O doh-uri=https://{server}/dns-query -q 1 -t 1 -l {seconds} -d"
-    );
-    let mut dnsperf = Command::new("dnsperf");
-    dnsperf
-        .args(arguments.split(' '))
-        .arg(file.path())
-        .stdout(Stdio::piped());
-    let mut counts = Counts {
-        microseconds: length.as_micros().try_into()?,
-        ..Counts::default()
-    };
-    for client in [(); 10].map(|()| dnsperf.spawn()) {
-        let text = String::from_utf8(client?.wait_with_output()?.stdout)?;
-        let behind = |words| -> Option<u64> {
-            text.split_once(words)?
-                .1
-                .split_whitespace()
-                .next()?
-                .parse()
-                .ok()
-        };
-        let good = behind("NOERROR").unwrap_or(0);
-        counts.good += good;
-        counts.bad += behind("Queries completed:").with_context(|| text.clone())? - good;
-        counts.lost += behind("Queries lost:").unwrap_or(0);
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(
+        std::env::var(CERTIFICATE)?.as_bytes(),
+    )?)?;
+    let mut config = ClientConfig::builder()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    config
+        .alpn_protocols
+        .extend((encryption == Encryption::Https).then(|| b"h2".to_vec()));
+    let config = Arc::new(config);
+    let mut connections = Vec::new();
+    for _ in 0..10 {
+        let mut connection = Connection::open(address(plain), &config, encryption)?;
+        connection.send(queries)?;
+        connections.push(connection);
     }
+    let (start, mut counts) = (clock(), Counts::default());
+    while start.elapsed() < length.max(SHORTEST) {
+        for connection in &mut connections {
+            counts.add(&connection.receive()?);
+            connection.send(queries)?;
+        }
+    }
+    counts.microseconds = start.elapsed().as_micros().try_into()?;
     Ok(counts)
 }
 
@@ -96,3 +114,94 @@ pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<Counts> {
         ..Counts::default()
     })
 }
+
+// === impl Connection ===
+
+impl Connection {
+    /// Connects.
+    fn open(
+        server: SocketAddr,
+        config: &Arc<ClientConfig>,
+        encryption: Encryption,
+    ) -> anyhow::Result<Self> {
+        let socket = TcpStream::connect(server)?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(PATIENCE))?;
+        let mut stream = StreamOwned::new(
+            ClientConnection::new(Arc::clone(config), ZONE.try_into()?)?,
+            socket,
+        );
+        let next = (encryption == Encryption::Https).then_some(1);
+        if next.is_some() {
+            let window = frame(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes())?;
+            stream.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])?, &window].concat())?;
+        }
+        Ok(Self { stream, next })
+    }
+
+    /// Sends the next query.
+    fn send(&mut self, queries: &mut Queries) -> anyhow::Result<()> {
+        queries.fill_one();
+        let query = queries.octets();
+        let octets = match self.next {
+            None => [&u16::try_from(query.len())?.to_be_bytes(), query].concat(),
+            Some(id) => {
+                self.next = Some(id + 2);
+                let length = query.len().to_string();
+                let head = [POST, &[u8::try_from(length.len())?], length.as_bytes()].concat();
+                [frame(HEADERS, 4, id, &head)?, frame(DATA, 1, id, query)?].concat()
+            }
+        };
+        Ok(self.stream.write_all(&octets)?)
+    }
+
+    /// Reads the next response.
+    fn receive(&mut self) -> anyhow::Result<Vec<u8>> {
+        if self.next.is_none() {
+            let mut length = [0; 2];
+            self.stream.read_exact(&mut length)?;
+            return self.read(length);
+        }
+        loop {
+            let mut head = [0; 9];
+            self.stream.read_exact(&mut head)?;
+            let [_, high, low, kind, flags, ..] = head;
+            let payload = self.read([high, low])?;
+            match kind {
+                DATA if !payload.is_empty() => return Ok(payload),
+                SETTINGS if flags == 0 => self.stream.write_all(&frame(SETTINGS, 1, 0, &[])?)?,
+                DATA | HEADERS | SETTINGS | WINDOW_UPDATE => {}
+                _ => bail!("a frame of type {kind}: {payload:?}"),
+            }
+        }
+    }
+
+    /// Reads so many octets.
+    fn read(&mut self, length: [u8; 2]) -> anyhow::Result<Vec<u8>> {
+        let mut octets = vec![0; u16::from_be_bytes(length).into()];
+        self.stream.read_exact(&mut octets)?;
+        Ok(octets)
+    }
+}
+
+/// A frame of HTTP/2 (RFC 9113 §4.1).
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let head = [0, 0, u8::try_from(payload.len())?, kind, flags];
+    Ok([&head[..], &stream.to_be_bytes(), payload].concat())
+}
+
+/// The shortest round beside which ten handshakes are little.
+const SHORTEST: Duration = Duration::from_secs(1);
+
+/// What a client of HTTP/2 begins with.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// The head of a query up to the value of `content-length`, by the static table of RFC 7541.
+const POST: &[u8] =
+    b"\x83\x87\x01\x01x\x04\x0a/dns-query\x0f\x10\x17application/dns-message\x0f\x0d";
+
+/// Types of frames.
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const SETTINGS: u8 = 4;
+const WINDOW_UPDATE: u8 = 8;

@@ -30,7 +30,6 @@ use nix::sys::socket::sendmsg;
 use crate::encrypted;
 use crate::encrypted::Encryption;
 use crate::names;
-use crate::names::Names;
 use crate::paced;
 use crate::stream;
 
@@ -123,10 +122,7 @@ fn ask(run: &Run) -> anyhow::Result<Counts> {
         Shape::Few => (8, BURST),
         Shape::Paced(_) => (8, 0),
         Shape::Encrypted(encryption) => {
-            let Asked::Known(count) = run.asked else {
-                bail!("encrypted clients ask for known names");
-            };
-            return encrypted::ask(run.server, encryption, &Names::new(count), length);
+            return encrypted::ask(run.server, encryption, &mut queries, length);
         }
         Shape::Handshakes => return encrypted::shake_hands(run.server),
         Shape::Tcp => return stream::ask(run.server, 32, &mut queries, length),

@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use anyhow::ensure;
 
 use crate::account;
+use crate::encrypted;
 use crate::generator::Counts;
 use crate::generator::Run;
 use crate::machine;
@@ -62,6 +63,7 @@ fn generate(run: &Run, core: Core) -> anyhow::Result<Counts> {
     let (first, rest) = words.split_first().context("no program")?;
     let output = Command::new(first)
         .args(rest)
+        .env(encrypted::CERTIFICATE, &encrypted::IDENTITY.certificate)
         .arg("--load")
         .args(run.arguments())
         .output()

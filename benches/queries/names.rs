@@ -34,11 +34,6 @@ impl Names {
         (owner(number), address(number))
     }
 
-    /// The questions about them, as dnsperf reads them.
-    pub(crate) fn questions(&self) -> String {
-        self.lines(|text, number| writeln!(text, "{} A", owner(number)))
-    }
-
     /// A hosts file.
     pub(crate) fn hosts(&self) -> String {
         self.lines(|text, number| writeln!(text, "{} {}", address(number), owner(number)))

@@ -198,7 +198,7 @@ impl Scenario {
             // What is slow is rare, and there is one server.
             Self::Churn => asked_for * 3,
             // Each takes a second or two.
-            Self::Handshake => asked_for.div_ceil(8),
+            Self::Tls | Self::Https | Self::Handshake => asked_for.div_ceil(5),
             _ => asked_for,
         }
     }
@@ -250,7 +250,7 @@ impl Scenario {
     /// Starts the servers. `None` if one is missing that the others need.
     pub(crate) fn stage(self, names: &Names, options: &Options) -> anyhow::Result<Option<Stage>> {
         let encryption = self.encryption();
-        if encryption.is_some() && !(machine::has("dnsperf") && machine::has("openssl")) {
+        if self == Self::Handshake && !machine::has("openssl") {
             return Ok(None);
         }
         if encryption.is_none() && !matches!(self, Self::CacheHit | Self::CacheMiss) {

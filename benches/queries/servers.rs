@@ -18,7 +18,6 @@ use portolan_testkit::client::Client;
 use portolan_testkit::process;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::Process;
-use portolan_testkit::tls::Identity;
 
 use crate::account;
 use crate::churn::Churn;
@@ -313,7 +312,7 @@ impl Plan {
         let words = machine::on(place.core, "sh");
         let (first, rest) = words.split_first().context("no program")?;
         let command = format!("exec '{}' {}", self.program, self.arguments);
-        let identity = Identity::self_signed(&[ZONE])?;
+        let identity = &*encrypted::IDENTITY;
         let launch = Launch::new(first)
             .file("cert.pem", &identity.certificate)
             .file("key.pem", &identity.key)
