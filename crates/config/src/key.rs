@@ -149,7 +149,9 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
 /// Says what is legal and probably a mistake.
 fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
     let zone = ZoneText::split(&token.text).map_or("", |parts| parts.zone);
-    if catalog::is_directive(zone) {
+    // `version.bind` has its zone there; the directive has no port.
+    let is_of_chaos = zone == "bind" && token.text != zone;
+    if catalog::is_directive(zone) && !is_of_chaos {
         sink.warn(
             &token.position,
             format!(

@@ -98,6 +98,11 @@ fn encrypted_schemes_are_refused_rather_than_served_in_the_clear() {
 }
 
 #[test]
+fn bind_with_a_port_is_a_zone() {
+    assert_eq!(load("bind:53 {\n chaos\n}").unwrap().warnings, []);
+}
+
+#[test]
 fn tls_has_a_port_and_needs_a_certificate() {
     let both = load(". tls://. {\n tls self\n whoami\n}").unwrap();
     let keys = &both.config.blocks[0].keys;
