@@ -47,19 +47,22 @@ fn kdig_asks_in_each_way_and_the_log_says_which() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_dnsperf_has_a_hundred_queries_answered() -> anyhow::Result<()> {
+fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
     if !needs(&["dnsperf"]) {
         return Ok(());
     }
     let home = Home::start("")?;
-    fs::write(home.path("queries"), format!("{WEB} A\n").repeat(100))?;
     // dnsperf 2.10 loses responses of HTTP/2 that share a record of TLS.
-    for (mode, port, open) in [("dot", home.tls, 10), ("doh", home.https, 1)] {
+    for (mode, port, load, count) in [
+        ("dot", home.tls, "-c 10", 1000),
+        ("doh", home.https, "-q 1", 100),
+    ] {
+        fs::write(home.path("queries"), format!("{WEB} A\n").repeat(count))?;
         let line = format!(
-            "dnsperf -s 127.0.0.1 -p {port} -m {mode} -O doh-uri={} -c {open} -q {open} -n 1 -d queries",
+            "dnsperf -s 127.0.0.1 -p {port} -m {mode} -O doh-uri={} {load} -n 1 -d queries",
             home.url()
         );
-        has(&home.run(&line)?, "NOERROR 100 (100.00%)")?;
+        has(&home.run(&line)?, &format!("NOERROR {count} (100.00%)"))?;
     }
     Ok(())
 }
