@@ -41,6 +41,7 @@ pub use list::List;
 pub use list::Part;
 pub use page::ChangeLine;
 pub use page::Home;
+pub use page::MAX_CHANGES;
 pub use page::OPENAPI;
 pub use page::SCRIPT;
 pub use page::STYLE;

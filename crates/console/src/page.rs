@@ -226,7 +226,7 @@ fn render(page: &impl Template) -> String {
 }
 
 /// How many changes are told in words.
-const MAX_CHANGES: usize = 5;
+pub const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_feed::Feed;
 use portolan_proto::Name;
-use portolan_table::{Batch, Builder, Explanation, Figures, LayerId, LayerOptions, Survey};
+use portolan_table::{Batch, Builder, Census, Explanation, Figures, LayerId, LayerOptions, Survey};
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -39,8 +39,10 @@ enum Order {
     Follow(Weak<dyn Follower>),
     /// Somebody wants to know where the values of a name come from.
     Explain(Name, oneshot::Sender<Vec<Explanation>>),
-    /// Somebody wants to see all that sources say, and how much it is.
-    Survey(oneshot::Sender<(Survey, Figures)>),
+    /// Somebody wants to see all that sources say.
+    Survey(oneshot::Sender<Survey>),
+    /// Somebody wants to know how much that is.
+    Census(oneshot::Sender<(Census, Figures)>),
 }
 
 /// Something that is made of the table.
@@ -173,10 +175,14 @@ impl BuilderHandle {
         self.order(|told| Order::Explain(name, told)).await
     }
 
-    /// All that sources say in the snapshot published last, and how much it is. None if the
-    /// task has ended.
-    pub(crate) async fn survey(&self) -> Option<(Survey, Figures)> {
+    /// All that sources say in the snapshot published last. None if the task has ended.
+    pub(crate) async fn survey(&self) -> Option<Survey> {
         self.order(Order::Survey).await
+    }
+
+    /// How much sources say. The cost does not grow with the number of names.
+    pub(crate) async fn census(&self) -> (Census, Figures) {
+        self.order(Order::Census).await.unwrap_or_default()
     }
 
     /// The names that came or went last.
@@ -247,7 +253,10 @@ impl BuilderTask {
                 let _ = told.send(self.builder.explain(&name));
             }
             Order::Survey(told) => {
-                let _ = told.send((self.builder.survey(), self.builder.figures()));
+                let _ = told.send(self.builder.survey());
+            }
+            Order::Census(told) => {
+                let _ = told.send((self.builder.census().clone(), self.builder.figures()));
             }
         }
     }

@@ -28,6 +28,7 @@ use std::time::{Duration, SystemTime};
 
 use portolan_proto::Name;
 use portolan_server::Server;
+use portolan_table::is_reverse;
 use portolan_telemetry::metrics::Metrics;
 use portolan_telemetry::readiness::Readiness;
 use tokio_util::sync::CancellationToken;
@@ -41,7 +42,6 @@ use crate::parts::Parts;
 use crate::turnover::now;
 
 pub(crate) use self::asked::Asked;
-use self::health::Counted;
 use self::traffic::Traffic;
 
 /// What people are told is made of this. Clones are the same.
@@ -64,8 +64,6 @@ struct Shared {
     metrics: Metrics,
     /// What became of questions.
     traffic: Traffic,
-    /// How many names there were when somebody asked last.
-    counted: Counted,
     /// The caches, which may be told to forget something.
     caches: Caches,
     /// Tasks that tell clients what happens.
@@ -93,7 +91,6 @@ impl Console {
             readiness: readiness.clone(),
             metrics: metrics.clone(),
             traffic,
-            counted: Counted::default(),
             caches: parts.caches.clone(),
             tasks: parts.tasks.clone(),
             stop: parts.stop.clone(),
@@ -121,7 +118,7 @@ fn since(time: SystemTime) -> Duration {
 
 /// Whether a name is one of something, and not that of an address.
 fn is_host(name: &Name) -> bool {
-    !name.is_root() && !name.as_wire().ends_with(b"\x04arpa\0")
+    !name.is_root() && !is_reverse(name.as_wire())
 }
 
 /// A name as people write it, without the final dot.

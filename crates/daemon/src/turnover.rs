@@ -92,6 +92,17 @@ impl Turnover {
             .collect()
     }
 
+    /// The last changes of names that are wanted, newest first.
+    pub(crate) fn last_of(&self, count: usize, is_wanted: impl Fn(&Name) -> bool) -> Vec<Dated> {
+        let noted = self.lock();
+        let wanted = noted
+            .changes
+            .iter()
+            .rev()
+            .filter(|it| is_wanted(&it.change.name));
+        wanted.take(count).cloned().collect()
+    }
+
     /// The changes, locked. A panic elsewhere leaves them as good as they were.
     fn lock(&self) -> MutexGuard<'_, Noted> {
         self.noted.lock().unwrap_or_else(PoisonError::into_inner)

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
+use crate::Census;
 use crate::Change;
 use crate::LayerFigures;
 use crate::LayerId;
@@ -60,6 +61,8 @@ pub struct Builder {
     pending: BTreeMap<LayerId, BTreeMap<Source, Packed>>,
     /// The names that came or went last.
     turnover: Turnover<NameChange>,
+    /// How many names there are.
+    census: Census,
 }
 
 // === impl Builder ===
@@ -78,6 +81,7 @@ impl Builder {
             sources: Sources::default(),
             pending: BTreeMap::new(),
             turnover: Turnover::default(),
+            census: Census::default(),
         }
     }
 
@@ -151,9 +155,15 @@ impl Builder {
         std::mem::take(&mut self.turnover).into_iter()
     }
 
+    /// How many names there are, as published last.
+    pub fn census(&self) -> &Census {
+        &self.census
+    }
+
     /// All that sources say, as published last.
     pub fn survey(&self) -> Survey {
-        Survey::new(Arc::clone(&self.current), self.sources.all())
+        // Not `current`: that stays when another source takes over the same records.
+        Survey::new(self.draft.draft(), self.sources.all())
     }
 
     /// The claims to a name in all layers.

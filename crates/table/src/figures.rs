@@ -25,6 +25,8 @@ pub struct LayerFigures {
     pub layer: LayerId,
     /// Owner names.
     pub names: usize,
+    /// How many of them are reverse names.
+    pub reverse_names: usize,
     /// Rows of all sources.
     pub rows: usize,
     /// Rows that are in no RRset.

@@ -12,6 +12,7 @@
 #![forbid(unsafe_code)]
 
 mod builder;
+mod census;
 mod claim;
 mod difference;
 mod explain;
@@ -28,6 +29,9 @@ mod turnover;
 mod wire;
 
 pub use builder::Builder;
+pub use census::Census;
+pub use census::Origin;
+pub use census::is_reverse;
 pub use explain::Explanation;
 pub use explain::Reason;
 pub use figures::Figures;

@@ -3,8 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use smallvec::SmallVec;
-
 use crate::Explanation;
 use crate::LayerId;
 use crate::Snapshot;
@@ -19,7 +17,7 @@ pub(crate) type Numbered = Box<[Option<Arc<(LayerId, Source)>>]>;
 /// All that sources say at one moment. It is looked at without holding up the builder.
 pub struct Survey {
     /// The rows, with numbers for their sources.
-    snapshot: Arc<Snapshot>,
+    snapshot: Snapshot,
     /// The sources by number.
     sources: Numbered,
 }
@@ -28,18 +26,8 @@ pub struct Survey {
 
 impl Survey {
     /// What a snapshot has of these sources.
-    pub(crate) fn new(snapshot: Arc<Snapshot>, sources: Numbered) -> Self {
+    pub(crate) fn new(snapshot: Snapshot, sources: Numbered) -> Self {
         Self { snapshot, sources }
-    }
-
-    /// The snapshot.
-    pub fn snapshot(&self) -> &Arc<Snapshot> {
-        &self.snapshot
-    }
-
-    /// Everybody who says something.
-    pub fn sources(&self) -> impl Iterator<Item = &Source> {
-        self.sources.iter().flatten().map(|key| &key.1)
     }
 
     /// Shows the names that sources have, in wire form and in no order, with how many rows
@@ -55,29 +43,6 @@ impl Survey {
         }
     }
 
-    /// How many names each source has, of those that count.
-    pub fn names_by_source(&self, counts: impl Fn(&[u8]) -> bool) -> Vec<(&Source, usize)> {
-        let mut names = vec![0; self.sources.len()];
-        for shard in self.snapshot.shards() {
-            for at in (0..shard.count()).filter(|&at| counts(shard.owner(at))) {
-                let claims = claims_at(shard, at);
-                let mut sources: SmallVec<[u32; 8]> = claims.iter().map(|it| it.source).collect();
-                sources.sort_unstable();
-                sources.dedup();
-                for source in sources {
-                    let source = usize::try_from(source).ok();
-                    if let Some(names) = source.and_then(|source| names.get_mut(source)) {
-                        *names += 1;
-                    }
-                }
-            }
-        }
-        let sources = self.sources.iter().zip(names);
-        sources
-            .filter_map(|(slot, names)| Some((&slot.as_ref()?.1, names)))
-            .collect()
-    }
-
     /// Claims to one owner, for people.
     fn explain(&self, claims: &Claims<'_>) -> Vec<Explanation> {
         let source = |number: u32| {
@@ -91,7 +56,6 @@ impl Survey {
 impl fmt::Debug for Survey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Survey")
-            .field("serial", &self.snapshot.serial())
             .field("sources", &self.sources.len())
             .finish()
     }

@@ -94,12 +94,12 @@ impl Gathered {
             host: &host,
         };
         let mut facts = gathering.facts();
-        let mut figures = Figures::default();
-        if let Some((survey, all)) = shared.builder.survey().await {
-            figures = all;
-            if facts.known == Known::Nothing && trace.block.is_some() {
-                gathering.look_around(survey, &mut facts).await;
-            }
+        let (_, figures) = shared.builder.census().await;
+        if facts.known == Known::Nothing
+            && trace.block.is_some()
+            && let Some(survey) = shared.builder.survey().await
+        {
+            gathering.look_around(survey, &mut facts).await;
         }
         if let [owner] = &facts.owners[..]
             && owner.kind == "container"

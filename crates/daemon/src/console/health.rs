@@ -1,11 +1,8 @@
 //! Whether all is well, and the figures that go with it.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
-
 use portolan_console::{Absent, Health, Status, age};
 use portolan_forward::UpstreamState;
-use portolan_table::{Figures, Snapshot, Source, Survey};
+use portolan_table::{Census, Origin};
 use portolan_telemetry::readiness::Status as Readiness;
 
 use super::series::series;
@@ -13,23 +10,6 @@ use super::sources::BAD_LINES;
 use super::upstreams::{failure, upstreams};
 use super::{Console, since, stamp};
 use crate::version;
-
-/// How many names there are, and from how many places.
-#[derive(Debug, Default)]
-pub(super) struct Counts {
-    /// Names that are no addresses.
-    names: usize,
-    /// Files.
-    files: usize,
-    /// Hosts.
-    hosts: usize,
-    /// How many names each source has.
-    pub(super) sources: Vec<(Source, usize)>,
-}
-
-/// What was counted last, and in what: open pages ask for it each second.
-#[derive(Default)]
-pub(super) struct Counted(Mutex<(Weak<Snapshot>, Arc<Counts>)>);
 
 // === impl Console ===
 
@@ -40,10 +20,11 @@ impl Console {
     }
 
     /// Whether all is well, and what that is made of.
-    pub(super) async fn state(&self) -> (Status, Arc<Counts>, Vec<UpstreamState>) {
+    pub(super) async fn state(&self) -> (Status, Census, Vec<UpstreamState>) {
         let shared = &self.0;
         let layout = shared.at_work.load().clone();
-        let (counts, figures) = self.counts().await;
+        let (census, figures) = shared.builder.census().await;
+        let origins = || census.origins.keys();
         let members = shared.clusters.members();
         let is_away = |state: &str| matches!(state, "failed" | "silent");
         let members_away = members.iter().filter(|member| is_away(&member.state));
@@ -77,9 +58,13 @@ impl Console {
             host: self.host(),
             is_stopping: readiness == Readiness::ShuttingDown,
             is_starting: matches!(readiness, Readiness::Unready(_)) && away.is_none(),
-            names: counts.names,
-            files: counts.files,
-            hosts: counts.hosts,
+            names: census.names,
+            files: origins()
+                .filter(|it| matches!(it, Origin::HostsFile(_) | Origin::TraefikFile(_)))
+                .count(),
+            hosts: origins()
+                .filter(|it| matches!(it, Origin::Engine(_) | Origin::Member(_)))
+                .count(),
             docker_away: away.map(|time| (age(since(time)), stamp(time))),
             is_alone: members.len() == 1,
             upstreams: upstreams
@@ -97,7 +82,7 @@ impl Console {
             host: health.host.clone(),
             uptime_s: since(shared.started).as_secs(),
             ready: readiness == Readiness::Ready,
-            names: counts.names,
+            names: census.names,
             rows: figures.rows,
             hidden: figures.hidden,
             docker: has_docker.then(|| docker.to_owned()),
@@ -112,66 +97,12 @@ impl Console {
             ..health.judge()
         };
         shared.traffic.tell(&mut status);
-        (status, counts, upstreams)
-    }
-
-    /// What sources say, counted, and how much it is in all.
-    pub(super) async fn counts(&self) -> (Arc<Counts>, Figures) {
-        let Some((survey, figures)) = self.0.builder.survey().await else {
-            return Default::default();
-        };
-        let shared = Arc::clone(&self.0);
-        let counted = tokio::task::spawn_blocking(move || shared.counted.of(&survey));
-        (counted.await.unwrap_or_default(), figures)
+        (status, census, upstreams)
     }
 
     /// The series of some families: see [`series`].
     pub(super) fn series<const N: usize>(&self, names: &[&str; N]) -> [Vec<(String, u64)>; N] {
         series(&self.0.metrics, names)
-    }
-}
-
-// === impl Counted ===
-
-impl Counted {
-    /// Counts what sources say, unless that has not changed.
-    fn of(&self, survey: &Survey) -> Arc<Counts> {
-        let snapshot = Arc::downgrade(survey.snapshot());
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if !last.0.ptr_eq(&snapshot) {
-            *last = (snapshot, Arc::new(Counts::of(survey)));
-        }
-        Arc::clone(&last.1)
-    }
-}
-
-// === impl Counts ===
-
-impl Counts {
-    /// Counts what sources say.
-    fn of(survey: &Survey) -> Self {
-        let (mut names, mut files, mut hosts) = (0, 0, BTreeSet::new());
-        // Reverse names are addresses to people.
-        let counts = |name: &[u8]| !name.ends_with(b"\x04arpa\0");
-        survey.for_each(|name, _, _| names += usize::from(counts(name)));
-        let sources = survey.names_by_source(counts).into_iter();
-        for source in survey.sources() {
-            match source {
-                Source::HostsFile(_) | Source::TraefikFile(_) => files += 1,
-                Source::Container { member, .. } | Source::Remote { member, .. } => {
-                    hosts.insert(member);
-                }
-                _ => {}
-            }
-        }
-        Self {
-            names,
-            files,
-            hosts: hosts.len(),
-            sources: sources
-                .map(|(source, names)| (source.clone(), names))
-                .collect(),
-        }
     }
 }
 

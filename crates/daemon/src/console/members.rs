@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use portolan_cluster::Member;
 use portolan_console::List;
-use portolan_table::Source;
+use portolan_table::{MAX_TURNOVER, Source};
 
 use super::parameters::Fault;
 use super::{Console, Shared, is_host, parameters};
@@ -28,7 +28,13 @@ impl Console {
             Source::Remote { member, .. } => **member == *id,
             _ => false,
         };
-        let changes = self.0.builder.turnover().last(usize::MAX).into_iter();
+        let changes = self.0.builder.turnover().last(usize::MAX);
+        // More of its names may have gone than are remembered.
+        let oldest = changes.get(MAX_TURNOVER - 1);
+        if oldest.is_some_and(|dated| of_member(dated) && !dated.change.came) {
+            return None;
+        }
+        let changes = changes.into_iter();
         let changes = changes.filter(|dated| of_member(dated) && is_host(&dated.change.name));
         let gone: Vec<Dated> = changes.take_while(|dated| !dated.change.came).collect();
         Some((gone.len(), gone.first()?.time))

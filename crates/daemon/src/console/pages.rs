@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use portolan_console::{
-    ChangeLine, Home, Owner, Port, UpstreamLine, age, explain_page, home_page, records_page,
+    ChangeLine, Home, MAX_CHANGES, Owner, Port, UpstreamLine, age, explain_page, home_page,
+    records_page,
 };
 use portolan_forward::UpstreamState;
-use portolan_table::Source;
+use portolan_table::{Census, Origin};
 use portolan_telemetry::admin::{Request, Response};
 
-use super::health::Counts;
 use super::members::is_away;
 use super::owner::owner;
 use super::parameters::Fault;
@@ -28,20 +28,17 @@ const MAX_PLACES: usize = 12;
 impl Console {
     /// The first page.
     pub(super) async fn home_page(&self) -> Response {
-        let (status, counts, upstreams) = self.state().await;
+        let (status, census, upstreams) = self.state().await;
         let host = &status.host;
-        let turnover = self.0.builder.turnover().last(usize::MAX);
+        let turnover = self.0.builder.turnover().last_of(PORTS, is_host);
         let mut home = Home {
             is_counted: self.0.traffic.is_counted(),
             samples: self.0.traffic.samples(),
-            places: self.places(&counts, host),
+            places: self.places(&census, host),
             upstreams: upstreams.iter().map(line).collect(),
             ..Home::default()
         };
         for dated in turnover {
-            if !is_host(&dated.change.name) || home.ports.len() >= PORTS {
-                continue;
-            }
             let name = plain(&dated.change.name);
             let ago = since(dated.time);
             let came = dated.change.came;
@@ -50,6 +47,9 @@ impl Console {
                 label: name.split('.').next().unwrap_or_default().to_owned(),
                 came,
             });
+            if home.changes.len() >= MAX_CHANGES {
+                continue;
+            }
             // The page is about hosts: this one has a name as well.
             let owner = Owner {
                 here: false,
@@ -87,20 +87,23 @@ impl Console {
         filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
         let text = filter.text.clone().unwrap_or_default();
         let rtype = filter.rtype.clone().unwrap_or_default();
-        let (list, _) = self.records(filter).await;
+        let list = self.records(filter).await;
         Response::Page(records_page(&self.host(), &list, &text, &rtype))
     }
 
     /// Where names come from: this host first, then other members, then files.
-    fn places(&self, counts: &Counts, host: &str) -> Vec<(String, String)> {
+    fn places(&self, census: &Census, host: &str) -> Vec<(String, String)> {
         let mut here = 0;
         let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
         let mut others = Vec::new();
-        for (source, names) in &counts.sources {
-            match source {
-                Source::Container { .. } => here += names,
-                Source::Remote { member, .. } => *elsewhere.entry(member).or_default() += names,
-                _ => others.push((owner(source, host).phrase(), names.to_string())),
+        for (origin, names) in &census.origins {
+            let mut add = |place: &str| others.push((place.to_owned(), names.to_string()));
+            match origin {
+                Origin::Engine(_) => here += names,
+                Origin::Member(id) => *elsewhere.entry(id).or_default() += names,
+                Origin::HostsFile(path) => add(path),
+                Origin::TraefikFile(path) => add(path.rsplit('/').next().unwrap_or(path)),
+                Origin::Inline => add("the configuration"),
             }
         }
         others.sort_unstable();

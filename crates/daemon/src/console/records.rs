@@ -21,37 +21,37 @@ impl Console {
             Ok(filter) => filter,
             Err(fault) => return fault.told(),
         };
-        let serial = self.0.server.table().load().serial();
-        let tag = self.tag(serial);
+        // The tag is never newer than the records, so a client misses no change.
+        let (census, _) = self.0.builder.census().await;
+        let tag = self.tag(census.revision);
         if request.has(&tag) {
             return Response::Unchanged(tag);
         }
-        let (list, serial) = self.records(filter).await;
+        let list = self.records(filter).await;
         Response::Tagged {
-            tag: self.tag(serial),
+            tag,
             text: json(&list),
         }
     }
 
-    /// Tells apart what is said of different snapshots, by processes and configurations.
-    fn tag(&self, serial: u32) -> String {
+    /// Tells apart what is said of different revisions, by processes and configurations.
+    fn tag(&self, revision: u64) -> String {
         let seconds = |time: Option<SystemTime>| {
             let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             since.unwrap_or_default().as_millis()
         };
         let started = seconds(Some(self.0.started));
         let loaded = seconds(self.0.at_work.load().loaded);
-        format!("{started:x}-{loaded:x}-{serial:x}")
+        format!("{started:x}-{loaded:x}-{revision:x}")
     }
 
-    /// The records that are wanted, and the serial of the snapshot that they are in.
-    pub(super) async fn records(&self, filter: Filter) -> (List<Row>, u32) {
+    /// The records that are wanted.
+    pub(super) async fn records(&self, filter: Filter) -> List<Row> {
         let host = self.host();
         let layout = self.0.at_work.load().clone();
-        let Some((survey, _)) = self.0.builder.survey().await else {
-            return (Records::new(&filter).finish(), 0);
+        let Some(survey) = self.0.builder.survey().await else {
+            return Records::new(&filter).finish();
         };
-        let serial = survey.snapshot().serial();
         // It takes tens of milliseconds among a hundred thousand names: the other endpoints
         // do not wait for that.
         let page = tokio::task::spawn_blocking(move || {
@@ -67,7 +67,7 @@ impl Console {
         });
         // It has no way to fail.
         let nothing = || Records::new(&Filter::default()).finish();
-        (page.await.unwrap_or_else(|_| nothing()), serial)
+        page.await.unwrap_or_else(|_| nothing())
     }
 }
 

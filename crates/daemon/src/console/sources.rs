@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_console::{List, SourceItem};
-use portolan_table::Source;
+use portolan_table::{Census, Origin};
 
-use super::health::Counts;
 use super::parameters::Fault;
 use super::{Console, parameters, stamp};
 
@@ -20,8 +19,8 @@ impl Console {
     /// The sources that the query of a URL asks for.
     pub(super) async fn sources(&self, query: &str) -> Result<List<SourceItem>, Fault> {
         let part = parameters::part(query)?;
-        let (counts, _) = self.counts().await;
-        let items = self.all_sources(&counts);
+        let (census, _) = self.0.builder.census().await;
+        let items = self.all_sources(&census);
         let list = List::part(items, &part, |source| {
             format!("{} {}", source.kind, source.name)
         });
@@ -29,9 +28,9 @@ impl Console {
     }
 
     /// All sources: engines first, then files and the configuration itself.
-    pub(super) fn all_sources(&self, counts: &Counts) -> Vec<SourceItem> {
+    pub(super) fn all_sources(&self, census: &Census) -> Vec<SourceItem> {
         let layout = self.0.at_work.load();
-        let mut names = names(counts);
+        let mut names = names(census);
         let mut items: Vec<SourceItem> = Vec::new();
         for engine in layout.engines() {
             let away = *engine.away.borrow();
@@ -82,15 +81,15 @@ impl Console {
 }
 
 /// How many names engines and files have. Those of other members are not counted.
-fn names(counts: &Counts) -> BTreeMap<Key, usize> {
+fn names(census: &Census) -> BTreeMap<Key, usize> {
     let mut names: BTreeMap<Key, usize> = BTreeMap::new();
-    for (source, count) in &counts.sources {
-        let key = match source {
-            Source::Container { member, .. } => (DOCKER, Arc::clone(member)),
-            Source::HostsFile(path) => ("hosts", Arc::clone(path)),
-            Source::TraefikFile(path) => ("traefik", Arc::clone(path)),
-            Source::Remote { .. } => continue,
-            _ => ("config", "the configuration".into()),
+    for (origin, count) in &census.origins {
+        let key = match origin {
+            Origin::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
+            Origin::HostsFile(path) => ("hosts", Arc::clone(path)),
+            Origin::TraefikFile(path) => ("traefik", Arc::clone(path)),
+            Origin::Member(_) => continue,
+            Origin::Inline => ("config", "the configuration".into()),
         };
         *names.entry(key).or_default() += count;
     }

@@ -99,7 +99,7 @@ fn local(
     }
     let figures = gathered.figures.layers.iter();
     let figures = figures.filter(|it| mine.contains(&it.layer));
-    let names: usize = figures.map(|it| it.names).sum();
+    let names: usize = figures.map(|it| it.names - it.reverse_names).sum();
     let count = match names {
         0 => "no names".to_owned(),
         1 => "1 name".to_owned(),

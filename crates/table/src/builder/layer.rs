@@ -8,6 +8,7 @@ use portolan_proto::Name;
 use crate::LayerFigures;
 use crate::LayerId;
 use crate::LayerOptions;
+use crate::census::is_reverse;
 use crate::snapshot::LayerView;
 use crate::wire;
 
@@ -19,6 +20,8 @@ pub(super) struct Layer {
     rows: usize,
     /// Owners.
     names: usize,
+    /// Owners that are reverse names.
+    reverse_names: usize,
     /// Owners that are wildcards.
     wildcards: usize,
     /// How many owners are below a name, where there are any. A name of this
@@ -37,6 +40,7 @@ impl Layer {
             options,
             rows: 0,
             names: 0,
+            reverse_names: 0,
             wildcards: 0,
             below: HashMap::default(),
             hidden: 0,
@@ -47,6 +51,7 @@ impl Layer {
     /// are added to `stale`.
     pub(super) fn own(&mut self, owner: &Name, stale: &mut Vec<Name>) {
         self.names += 1;
+        self.reverse_names += usize::from(is_reverse(owner.as_wire()));
         self.wildcards += usize::from(owner.is_wildcard());
         for above in wire::ancestors(owner.as_wire()) {
             if let Some(count) = self.below.get_mut(above) {
@@ -63,6 +68,7 @@ impl Layer {
     /// to exist are added to `stale`.
     pub(super) fn disown(&mut self, owner: &Name, stale: &mut Vec<Name>) {
         self.names -= 1;
+        self.reverse_names -= usize::from(is_reverse(owner.as_wire()));
         self.wildcards -= usize::from(owner.is_wildcard());
         for above in wire::ancestors(owner.as_wire()) {
             match self.below.get_mut(above) {
@@ -110,6 +116,7 @@ impl Layer {
         LayerFigures {
             layer,
             names: self.names,
+            reverse_names: self.reverse_names,
             rows: self.rows,
             hidden: self.hidden,
         }

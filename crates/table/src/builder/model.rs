@@ -185,6 +185,28 @@ impl Pair {
         }
         prop_assert_eq!(figures.rows, rows);
         prop_assert_eq!(figures.hidden, hidden);
+        self.check_census()
+    }
+
+    /// Compares the census with a count from scratch, and the survey with explanations.
+    fn check_census(&self) -> Result<(), TestCaseError> {
+        let (mut names, mut origins) = (BTreeSet::new(), BTreeMap::new());
+        for ((_, source), rows) in &self.model.rows {
+            for owner in rows.iter().map(|row| &row.owner).collect::<BTreeSet<_>>() {
+                names.insert(owner);
+                *origins.entry(crate::Origin::of(source)).or_default() += 1;
+            }
+        }
+        let census = self.builder.census();
+        prop_assert_eq!((census.names, &census.origins), (names.len(), &origins));
+        let mut surveyed = BTreeMap::new();
+        self.builder.survey().for_each(|name, _, explain| {
+            surveyed.insert(name.to_vec(), explain());
+        });
+        let explained = names
+            .iter()
+            .map(|name| (name.as_wire().to_vec(), self.builder.explain(name)));
+        prop_assert_eq!(surveyed, explained.collect());
         Ok(())
     }
 

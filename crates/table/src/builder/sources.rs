@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::Census;
 use crate::LayerId;
 use crate::Source;
 use crate::packed::Packed;
@@ -29,6 +30,8 @@ struct Slot {
     key: Arc<Key>,
     /// Where its owners belong, sorted; two owners may belong to one place.
     places: Box<[Place]>,
+    /// How many of its owners are not reverse names.
+    names: usize,
 }
 
 // === impl Sources ===
@@ -65,6 +68,7 @@ impl Sources {
         let slot = Slot {
             key: Arc::clone(&key),
             places: Box::default(),
+            names: 0,
         };
         let number = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
@@ -115,6 +119,14 @@ impl Sources {
         match self.slots.get_mut(index(number)) {
             Some(Some(slot)) => std::mem::replace(&mut slot.places, places),
             _ => Box::default(),
+        }
+    }
+
+    /// Notes how many names a source has, here and in the census.
+    pub(super) fn recount(&mut self, number: u32, names: usize, census: &mut Census) {
+        if let Some(Some(slot)) = self.slots.get_mut(index(number)) {
+            let before = std::mem::replace(&mut slot.names, names);
+            census.recount(&slot.key.1, before, names);
         }
     }
 

@@ -5,6 +5,7 @@ use portolan_proto::RrsetRef;
 
 use crate::LayerId;
 use crate::NameChange;
+use crate::census::is_reverse;
 use crate::claim::Claim;
 use crate::claim::Claims;
 use crate::claim::claims_at;
@@ -67,6 +68,8 @@ struct Writing<'a> {
     told: &'a [Told],
     /// The layer.
     layer: &'a mut Layer,
+    /// How many names all layers have together, without reverse names.
+    names: usize,
     /// Names above owners whose existence or wildcard may be another.
     stale: Vec<Name>,
     /// Owners that came or went: of which source, and whether they came.
@@ -120,10 +123,14 @@ impl Builder {
             id,
             told,
             layer,
+            names: self.census.names,
             stale: Vec::new(),
             turnover: Turnover::default(),
         };
         writing.sort(&mut held);
+        for (told, names) in told.iter().zip(writing.names_by_source(&held)) {
+            self.sources.recount(told.source, names, &mut self.census);
+        }
         let (mut lost, mut held) = (&lost[..], &held[..]);
         loop {
             let first = lost.first().map(|(place, _)| *place);
@@ -136,6 +143,7 @@ impl Builder {
             let edits = writing.edits(self.draft.shard(number), lost, held);
             self.replace(number, &edits);
         }
+        self.census.names = writing.names;
         let Writing {
             stale, turnover, ..
         } = writing;
@@ -158,6 +166,7 @@ impl Builder {
             let octets = self.draft.shard(number).rebuilt(edits);
             self.draft.replace(number, octets);
             self.written.insert(number);
+            self.census.revision += 1;
         }
     }
 
@@ -236,6 +245,27 @@ impl<'a> Writing<'a> {
         });
     }
 
+    /// How many names each of the sources has, without reverse names. `held` is sorted.
+    fn names_by_source(&self, held: &[Held]) -> Vec<usize> {
+        let mut names = vec![0; self.told.len()];
+        let mut last = None;
+        for held in held {
+            let Some(row) = self.row(held) else {
+                continue;
+            };
+            let this = (held.told, row.owner);
+            if last.replace(this) != Some(this)
+                && !is_reverse(row.owner)
+                && let Some(names) = usize::try_from(held.told)
+                    .ok()
+                    .and_then(|at| names.get_mut(at))
+            {
+                *names += 1;
+            }
+        }
+        names
+    }
+
     /// A row.
     fn row(&self, held: &Held) -> Option<PackedRow<'a>> {
         self.told_of(held)?.rows.row(held.at)
@@ -308,6 +338,10 @@ impl<'a> Writing<'a> {
         let kept = before.iter().filter(|claim| !is_told(claim)).copied();
         let mut after: Claims<'_> = kept.chain(fresh).collect();
         after.sort_unstable();
+        if !is_reverse(owner) {
+            self.names += usize::from(!after.is_empty());
+            self.names -= usize::from(!before.is_empty());
+        }
 
         let owner = Name::from_wire(owner).expect("an owner is a name");
         let all = at.map_or_else(Run::default, |at| shard.run(at));
