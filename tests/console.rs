@@ -8,6 +8,7 @@ mod house;
 mod lists;
 mod pages;
 mod readers;
+mod records;
 mod schema;
 mod size;
 

@@ -16,7 +16,7 @@ use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
 /// An engine in the background.
-pub(super) struct Engine(FakeEngine);
+pub(super) struct Engine(pub(super) FakeEngine);
 
 /// A server, and what it knows names from.
 pub(super) struct House {
@@ -95,10 +95,57 @@ impl Engine {
 
     /// Starts a container with a name for the server.
     pub(super) fn run(&self, container: &str, name: &str) {
-        let id = format!("{container:0<64}");
-        let mut fake = FakeContainer::new(&id, "joyride.host.name", name);
+        self.run_with(container, &[("joyride.host.name", name)]);
+    }
+
+    /// Starts a container with labels.
+    pub(super) fn run_with(&self, container: &str, labels: &[(&str, &str)]) {
+        let mut fake = FakeContainer::new(&Self::id(container), "maintainer", "nobody");
+        for (label, value) in labels {
+            fake = fake.with(label, value);
+        }
         container.clone_into(&mut fake.name);
         self.0.control().run(fake);
+    }
+
+    /// The id of a container.
+    pub(super) fn id(container: &str) -> String {
+        format!("{container:f<64}")
+    }
+
+    /// Starts a server for its containers, with `lines` from line 10 of the Corefile on, and
+    /// with files.
+    pub(super) fn serve(&self, lines: &str, files: &[(&str, &str)]) -> anyhow::Result<Site> {
+        self.serve_with("fallthrough", lines, files)
+    }
+
+    /// The same with other properties of `docker-cluster` than `fallthrough`.
+    pub(super) fn serve_with(
+        &self,
+        properties: &str,
+        lines: &str,
+        files: &[(&str, &str)],
+    ) -> anyhow::Result<Site> {
+        let corefile = format!(
+            ".:@dns {{
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    docker-cluster {{
+        docker_socket {}
+        host_ip 192.0.2.10
+        linger 0s
+        {properties}
+    }}
+    {lines}
+}}
+",
+            self.host()
+        );
+        Site::start_with(&corefile, |launch, _| {
+            files
+                .iter()
+                .fold(launch, |launch, (name, text)| launch.file(name, text))
+        })
     }
 
     /// Has it answer lists of containers late.

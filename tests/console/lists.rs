@@ -50,7 +50,7 @@ fn start(upstreams: &[Upstream; 2]) -> anyhow::Result<Site> {
 }
 
 /// What the API says at a path.
-fn told(site: &Site, path: &str) -> anyhow::Result<Value> {
+pub(super) fn told(site: &Site, path: &str) -> anyhow::Result<Value> {
     let (status, body) = http::get(site.ports.health, &format!("/api/v1/{path}"))?;
     ensure!(status == 200, "{path}: {status} {body}");
     Ok(serde_json::from_str(&body)?)

@@ -1,7 +1,5 @@
 //! Names that somebody may have meant.
 
-use strsim::osa_distance;
-
 /// Most names that are told.
 const MAX_NAMES: usize = 3;
 
@@ -12,32 +10,49 @@ const MAX_EDITS: usize = 2;
 /// programs, which do not misspell.
 const MAX_LENGTH: usize = 100;
 
-/// The names closest to one, best first: those that a slip of the finger makes of it, then
-/// those with the same first label in another zone. Says of each whether it is of the first
-/// kind. All are in lower case and without a final dot.
-pub fn close_names<'n>(
-    name: &str,
-    known: impl IntoIterator<Item = &'n str>,
-) -> Vec<(String, bool)> {
-    let first = first_label(name);
-    let mut close: Vec<(usize, &str)> = Vec::new();
-    for other in known {
-        let score = match edits(name, other) {
-            Some(edits) => edits,
-            None if first.len() > 1 && first_label(other) == first => MAX_EDITS + 1,
-            None => continue,
-        };
-        close.push((score, other));
-        if close.len() > 4 * MAX_NAMES {
-            close.sort_unstable();
-            close.truncate(MAX_NAMES);
+/// The names closest to one, gathered in one pass over all names. All are in lower case and
+/// without a final dot.
+#[derive(Debug)]
+pub struct CloseNames<'n> {
+    /// The name that was asked for.
+    name: &'n str,
+    /// The closest so far with their distances, best first.
+    close: Vec<(usize, String)>,
+}
+
+// === impl CloseNames ===
+
+impl<'n> CloseNames<'n> {
+    /// None yet.
+    pub fn new(name: &'n str) -> Self {
+        Self {
+            name,
+            close: Vec::new(),
         }
     }
-    close.sort_unstable();
-    close.truncate(MAX_NAMES);
-    let told = close.into_iter();
-    told.map(|(score, name)| (name.to_owned(), score <= MAX_EDITS))
-        .collect()
+
+    /// Looks at a name that is known.
+    pub fn offer(&mut self, other: &str) {
+        let first = first_label(self.name);
+        let score = match edits(self.name, other) {
+            Some(0) => return,
+            Some(edits) => edits,
+            None if first.len() > 1 && first_label(other) == first => MAX_EDITS + 1,
+            None => return,
+        };
+        self.close.push((score, other.to_owned()));
+        self.close.sort_unstable();
+        self.close.truncate(MAX_NAMES);
+    }
+
+    /// The names, best first: those that a slip of the finger makes, then those with the same
+    /// first label in another zone. Says of each whether it is of the first kind.
+    pub fn finish(self) -> Vec<(String, bool)> {
+        let close = self.close.into_iter();
+        close
+            .map(|(score, name)| (name, score <= MAX_EDITS))
+            .collect()
+    }
 }
 
 /// How many edits make one name of another, if they are few. Of a short label few are left
@@ -45,10 +60,34 @@ pub fn close_names<'n>(
 fn edits(name: &str, other: &str) -> Option<usize> {
     let short = first_label(name).len().min(first_label(other).len());
     let most = MAX_EDITS.min(short.saturating_sub(1));
-    if name == other || name.len().abs_diff(other.len()) > most || name.len() > MAX_LENGTH {
+    if name.len().abs_diff(other.len()) > most || name.len() > MAX_LENGTH {
         return None;
     }
-    Some(osa_distance(name, other)).filter(|edits| *edits <= most)
+    (0..=most)
+        .rev()
+        .take_while(|edits| is_within(name.as_bytes(), other.as_bytes(), *edits))
+        .last()
+}
+
+/// Whether so many edits make one text of another: a letter is left out, added, replaced, or
+/// swapped with the next. For two edits, trying them is much cheaper than the usual matrix.
+fn is_within(left: &[u8], right: &[u8], edits: usize) -> bool {
+    if edits == 0 {
+        return left == right;
+    }
+    let same = left.iter().zip(right).take_while(|(a, b)| a == b).count();
+    let (left, right) = (&left[same..], &right[same..]);
+    let ([a, left_rest @ ..], [b, right_rest @ ..]) = (left, right) else {
+        return left.len() + right.len() <= edits;
+    };
+    let then = |left, right| is_within(left, right, edits - 1);
+    then(left_rest, right)
+        || then(left, right_rest)
+        || then(left_rest, right_rest)
+        || match (left_rest, right_rest) {
+            ([c, left @ ..], [d, right @ ..]) => (a, c) == (d, b) && then(left, right),
+            _ => false,
+        }
 }
 
 /// The first label of a name.
@@ -59,6 +98,37 @@ fn first_label(name: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The closest of some names.
+    fn close_names<'n>(
+        name: &str,
+        known: impl IntoIterator<Item = &'n str>,
+    ) -> Vec<(String, bool)> {
+        let mut close = CloseNames::new(name);
+        known.into_iter().for_each(|other| close.offer(other));
+        close.finish()
+    }
+
+    #[test]
+    fn edits_are_those_of_the_optimal_string_alignment() {
+        // All words of up to four letters out of three.
+        let mut words = vec![String::new()];
+        for at in 0..40 {
+            words.extend(['a', 'b', 'c'].map(|letter| format!("{}{letter}", words[at])));
+        }
+        for left in &words {
+            for right in &words {
+                for edits in 0..=MAX_EDITS {
+                    let found = is_within(left.as_bytes(), right.as_bytes(), edits);
+                    assert_eq!(
+                        found,
+                        strsim::osa_distance(left, right) <= edits,
+                        "{left} {right}"
+                    );
+                }
+            }
+        }
+    }
 
     #[test]
     fn a_slip_is_closer_than_another_zone() {

@@ -22,7 +22,7 @@ mod terminal;
 mod unsigned;
 
 pub use age::age;
-pub use close::close_names;
+pub use close::CloseNames;
 pub use coast::POINTS;
 pub use coast::Port;
 pub use coast::Sample;

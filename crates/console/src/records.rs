@@ -34,6 +34,8 @@ pub struct Records<'f> {
     filter: &'f Filter,
     /// The key of the name that the page begins behind.
     after: Option<Vec<u8>>,
+    /// The key of the name that is looked at; kept for its allocation.
+    key: Vec<u8>,
     /// The smallest names so far.
     page: BTreeMap<Vec<u8>, Vec<Row>>,
     /// How many rows there are in all.
@@ -42,81 +44,44 @@ pub struct Records<'f> {
     has_more: bool,
 }
 
-// === impl Filter ===
-
-impl Filter {
-    /// Whether every row is wanted, so that they can be counted unseen.
-    fn takes_all(&self) -> bool {
-        self.text.is_none() && self.rtype.is_none() && self.host.is_none() && self.state.is_none()
-    }
-
-    /// Whether a row is wanted.
-    fn takes(&self, row: &Row) -> bool {
-        let is = |wanted: &Option<String>, value: &str| {
-            wanted
-                .as_ref()
-                .is_none_or(|wanted| wanted.eq_ignore_ascii_case(value))
-        };
-        is(&self.rtype, &row.rtype)
-            && is(&self.host, &row.owner.host)
-            && is(&self.state, &row.state)
-            && self.text.as_ref().is_none_or(|text| {
-                let owner = row.owner.phrase().to_lowercase();
-                [&*row.name, &*row.value, &*owner]
-                    .iter()
-                    .any(|part| part.to_lowercase().contains(text.as_str()))
-            })
-    }
-}
-
 // === impl Records ===
 
 impl<'f> Records<'f> {
     /// An empty page.
     pub fn new(filter: &'f Filter) -> Self {
-        let after = filter.after.as_ref().map(|name| key(name.as_wire()));
+        let after = filter.after.as_ref().map(|name| {
+            let mut key = Vec::new();
+            write_key(name.as_wire(), &mut key);
+            key
+        });
         Self {
             filter,
             after,
+            key: Vec::new(),
             page: BTreeMap::new(),
             total: 0,
             has_more: false,
         }
     }
 
-    /// Shows the page a name in wire form that has `count` rows, which `rows` makes.
+    /// Shows the page a name in wire form that has `count` wanted rows, which `rows` makes.
     pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<Row>) {
-        if self.filter.is_forward_only && name.ends_with(ARPA) {
+        if count == 0 {
             return;
         }
-        let key = key(name);
-        let is_before = self.after.as_ref().is_some_and(|after| key <= *after);
+        self.total += count;
+        self.key.clear();
+        write_key(name, &mut self.key);
+        if self.after.as_ref().is_some_and(|after| self.key <= *after) {
+            return;
+        }
         let is_full = self.page.len() >= self.filter.limit;
-        let is_behind = is_full
-            && self
-                .page
-                .last_key_value()
-                .is_none_or(|(last, _)| key > *last);
-        if self.filter.takes_all() {
-            self.total += count;
-            self.has_more |= is_behind && !is_before;
-            if is_before || is_behind {
-                return;
-            }
-        }
-        let mut rows = rows();
-        if !self.filter.takes_all() {
-            rows.retain(|row| self.filter.takes(row));
-            self.total += rows.len();
-        }
-        if rows.is_empty() || is_before {
-            return;
-        }
         self.has_more |= is_full;
-        if is_behind {
+        let last = self.page.last_key_value();
+        if is_full && last.is_none_or(|(last, _)| self.key > *last) {
             return;
         }
-        self.page.insert(key, rows);
+        self.page.insert(self.key.clone(), rows());
         if self.page.len() > self.filter.limit {
             self.page.pop_last();
         }
@@ -137,32 +102,23 @@ impl<'f> Records<'f> {
     }
 }
 
-/// The end of names of addresses, in wire form.
-const ARPA: &[u8] = b"\x04arpa\0";
-
-/// Octets that sort as names do in canonical order (RFC 4034 §6.1): by the last label
-/// first. A zero ends a label, and so the smallest octets are written as two.
-fn key(name: &[u8]) -> Vec<u8> {
-    let mut labels = Vec::with_capacity(8);
-    let mut rest = name;
-    while let Some((&length, tail)) = rest.split_first() {
-        let Some((label, next)) = tail.split_at_checked(usize::from(length)) else {
-            break;
-        };
-        labels.push(label);
-        rest = next;
-    }
-    let mut key = Vec::with_capacity(name.len() + 2);
-    for label in labels.iter().rev().filter(|label| !label.is_empty()) {
-        for &octet in *label {
-            if octet <= 1 {
-                key.push(1);
-            }
-            key.push(octet);
+/// Appends octets that sort as names do in canonical order (RFC 4034 §6.1): by the last
+/// label first. A zero ends a label, and so the smallest octets are written as two.
+fn write_key(name: &[u8], key: &mut Vec<u8>) {
+    let Some((&length @ 1.., tail)) = name.split_first() else {
+        return;
+    };
+    let Some((label, rest)) = tail.split_at_checked(usize::from(length)) else {
+        return;
+    };
+    write_key(rest, key);
+    for &octet in label {
+        if octet <= 1 {
+            key.push(1);
         }
-        key.push(0);
+        key.push(octet);
     }
-    key
+    key.push(0);
 }
 
 #[cfg(test)]
@@ -222,30 +178,22 @@ mod tests {
             &["a.z.example."],
         ];
         assert_eq!(found, expected);
-        let filter = Filter {
-            text: Some("z.ex".to_owned()),
-            ..filter
-        };
-        assert_eq!(pages(&names, &filter), [["z.example.", "a.z.example."]]);
     }
 
     #[test]
     fn all_that_is_wanted_is_counted() {
-        let filter = |text: Option<&str>| Filter {
-            text: text.map(str::to_owned),
+        let filter = Filter {
             limit: 1,
             ..Filter::default()
         };
-        for (text, total) in [(None, 6), (Some("2.9"), 3), (Some("nobody"), 0)] {
-            let filter = filter(text);
-            let mut records = Records::new(&filter);
-            for name in ["a", "b", "c"] {
-                let wire: Name = name.parse().unwrap();
-                records.offer(wire.as_wire(), 2, || {
-                    vec![row(name, "192.0.2.1"), row(name, "192.0.2.9")]
-                });
-            }
-            assert_eq!(records.finish().total, total, "{text:?}");
+        let mut records = Records::new(&filter);
+        for (name, count) in [("c", 2), ("a", 0), ("b", 1)] {
+            let wire: Name = name.parse().unwrap();
+            records.offer(wire.as_wire(), count, || {
+                vec![row(name, "192.0.2.1"); count]
+            });
         }
+        let list = records.finish();
+        assert_eq!((list.total, list.next.as_deref()), (3, Some("b.")));
     }
 }

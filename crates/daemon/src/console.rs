@@ -16,6 +16,7 @@ mod pages;
 mod parameters;
 mod records;
 mod routes;
+mod search;
 mod series;
 mod sources;
 mod steps;

@@ -50,6 +50,7 @@ pub use row::WildcardDepth;
 pub use snapshot::Holdings;
 pub use snapshot::Snapshot;
 pub use survey::Survey;
+pub use survey::Surveyed;
 pub use table::SnapshotGuard;
 pub use table::Table;
 pub use turnover::MAX_TURNOVER;

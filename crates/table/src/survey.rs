@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use portolan_proto::Rdata;
+
 use crate::Explanation;
 use crate::LayerId;
 use crate::Snapshot;
@@ -22,6 +24,14 @@ pub struct Survey {
     sources: Numbered,
 }
 
+/// The rows of one name in a survey. They are read only if somebody asks.
+pub struct Surveyed<'s> {
+    /// The survey.
+    survey: &'s Survey,
+    /// The rows, with numbers for their sources.
+    claims: Claims<'s>,
+}
+
 // === impl Survey ===
 
 impl Survey {
@@ -30,26 +40,29 @@ impl Survey {
         Self { snapshot, sources }
     }
 
-    /// Shows the names that sources have, in wire form and in no order, with how many rows
-    /// each has. The rows are made only if they are asked for.
-    pub fn for_each(&self, mut show: impl FnMut(&[u8], usize, &dyn Fn() -> Vec<Explanation>)) {
+    /// The sources by number; none where a number is free.
+    pub fn sources(&self) -> impl Iterator<Item = Option<&Source>> {
+        self.sources
+            .iter()
+            .map(|slot| slot.as_ref().map(|key| &key.1))
+    }
+
+    /// Shows the names that sources have, in wire form and in no order, with their rows.
+    pub fn for_each(&self, mut show: impl FnMut(&[u8], &Surveyed<'_>)) {
         for shard in self.snapshot.shards() {
             for at in 0..shard.count() {
                 let claims = claims_at(shard, at);
                 if !claims.is_empty() {
-                    show(shard.owner(at), claims.len(), &|| self.explain(&claims));
+                    show(
+                        shard.owner(at),
+                        &Surveyed {
+                            survey: self,
+                            claims,
+                        },
+                    );
                 }
             }
         }
-    }
-
-    /// Claims to one owner, for people.
-    fn explain(&self, claims: &Claims<'_>) -> Vec<Explanation> {
-        let source = |number: u32| {
-            let slot = self.sources.get(usize::try_from(number).ok()?)?;
-            slot.as_ref().map(|key| &key.1)
-        };
-        explain(claims, source)
     }
 }
 
@@ -58,6 +71,30 @@ impl fmt::Debug for Survey {
         f.debug_struct("Survey")
             .field("sources", &self.sources.len())
             .finish()
+    }
+}
+
+// === impl Surveyed ===
+
+impl Surveyed<'_> {
+    /// How many rows there are.
+    pub fn count(&self) -> usize {
+        self.claims.len()
+    }
+
+    /// The number of the source and the value of each row.
+    pub fn values(&self) -> impl Iterator<Item = (usize, Rdata)> {
+        let claims = self.claims.iter();
+        claims.filter_map(|claim| Some((usize::try_from(claim.source).ok()?, claim.rdata()?)))
+    }
+
+    /// The rows in full, in the order of their [`values`](Self::values).
+    pub fn explain(&self) -> Vec<Explanation> {
+        let source = |number: u32| {
+            let slot = self.survey.sources.get(usize::try_from(number).ok()?)?;
+            slot.as_ref().map(|key| &key.1)
+        };
+        explain(&self.claims, source)
     }
 }
 

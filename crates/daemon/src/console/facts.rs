@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_console::{
-    Facts, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream, close_names,
+    Facts, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream,
 };
 use portolan_docker::{Reason, Witness};
 use portolan_proto::{Name, Rcode, Rtype};
@@ -13,6 +13,7 @@ use portolan_table::{Explanation, Figures, LayerId, Source, Survey};
 use super::members::is_away;
 use super::owner::owner;
 use super::records::shown;
+use super::search::around;
 use super::upstreams::failure;
 use super::witnesses::Witnesses;
 use super::{Shared, plain, since};
@@ -344,23 +345,7 @@ impl Gathering<'_> {
                 is_member_away: is_away(self.shared, source),
             }
         });
-        let text = plain(&name);
-        let looked = tokio::task::spawn_blocking(move || {
-            let (mut names, mut has_siblings) = (Vec::new(), false);
-            let parent = name.parent().filter(|parent| !parent.is_root());
-            survey.for_each(|wire, _, _| {
-                let Ok(other) = Name::from_wire(wire) else {
-                    return;
-                };
-                has_siblings |= parent.as_ref().is_some_and(|it| other.is_within(it));
-                let other = plain(&other);
-                if !other.ends_with(".arpa") && !other.starts_with('*') {
-                    names.push(other);
-                }
-            });
-            let close = close_names(&text, names.iter().map(String::as_str));
-            (close, has_siblings)
-        });
+        let looked = tokio::task::spawn_blocking(move || around(&name, &survey));
         if let Ok((close, has_siblings)) = looked.await {
             facts.close = close;
             let away = self.block.and_then(|block| self.layout.docker_away(block));

@@ -4,11 +4,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_console::{Filter, List, Owner, Records, Row};
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Explanation, Reason};
+use portolan_table::{Explanation, Reason, Survey};
 use portolan_telemetry::admin::{Request, Response};
 
 use super::owner::owner;
 use super::routes::json;
+use super::search::Search;
 use super::{Console, parameters};
 use crate::at_work::Layout;
 
@@ -54,42 +55,55 @@ impl Console {
         };
         // It takes tens of milliseconds among a hundred thousand names: the other endpoints
         // do not wait for that.
-        let page = tokio::task::spawn_blocking(move || {
-            let mut records = Records::new(&filter);
-            survey.for_each(|name, count, explain| {
-                records.offer(name, count, || {
-                    let name = Name::from_wire(name).unwrap_or_else(|_| Name::root());
-                    let rows = explain().into_iter();
-                    rows.map(|it| row(&name, &it, &layout, &host)).collect()
-                });
-            });
-            records.finish()
-        });
+        let page = tokio::task::spawn_blocking(move || page(&survey, &filter, &layout, &host));
         // It has no way to fail.
         let nothing = || Records::new(&Filter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())
     }
 }
 
-/// One row of the table, as people are told.
-pub(super) fn row(name: &Name, row: &Explanation, layout: &Layout, host: &str) -> Row {
-    let reason = row.hidden.map(|reason| match reason {
+/// The records of a survey that a filter takes.
+fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<Row> {
+    let (mut records, mut search) = (Records::new(filter), Search::new(filter, survey, host));
+    let mut taken = Vec::new();
+    survey.for_each(|wire, rows| {
+        search.judge(wire, rows, &mut taken);
+        let name = || Name::from_wire(wire).unwrap_or_else(|_| Name::root());
+        if let Some(state) = &filter.state
+            && taken.contains(&true)
+        {
+            let all = rows.explain();
+            for (is_taken, row) in taken.iter_mut().zip(&all) {
+                *is_taken &= in_layer(row).is_some() == (state == "hidden");
+            }
+        }
+        let count = taken.iter().filter(|is_taken| **is_taken).count();
+        records.offer(wire, count, || {
+            let (name, all) = (name(), rows.explain());
+            let wanted = all.iter().zip(&taken).filter(|(_, is_taken)| **is_taken);
+            let wanted = wanted.map(|(row, _)| {
+                let reason = in_layer(row);
+                let owner = owner(&row.source, host);
+                row_of(&name, row, layout.plugin(row.layer), reason, owner)
+            });
+            wanted.collect()
+        });
+    });
+    records.finish()
+}
+
+/// Why a row is hidden by others of its own layer.
+pub(super) fn in_layer(row: &Explanation) -> Option<&'static str> {
+    row.hidden.map(|reason| match reason {
         Reason::CnameBesideOtherData => "beside_other_data",
         Reason::SeveralCnames => "several_aliases",
         Reason::RrsetFull => "too_many",
         // What else there may be is about containers that do not run.
         _ => "down",
-    });
-    row_of(
-        name,
-        row,
-        layout.plugin(row.layer),
-        reason,
-        owner(&row.source, host),
-    )
+    })
 }
 
-/// The same, in these words.
+/// One row of the table, as people are told.
 pub(super) fn row_of(
     name: &Name,
     row: &Explanation,

@@ -6,7 +6,7 @@ use portolan_server::{Trace, Word};
 use portolan_table::LayerId;
 
 use super::facts::{Gathered, Held};
-use super::records::{row, row_of, shown};
+use super::records::{in_layer, row_of, shown};
 use super::upstreams::answers;
 use crate::at_work::BlockAtWork;
 
@@ -184,12 +184,7 @@ fn rows(gathered: &Gathered, trace: &Trace, block: &BlockAtWork, name: &str) -> 
         .filter(|it| mine.contains(&it.row.layer));
     let shown = |held: &Held| {
         let is_heard = trace.local.decider == Some(held.row.layer);
-        let mut told = row(&held.name, &held.row, &gathered.layout, &held.owner.host);
-        told.owner = held.owner.clone();
-        if is_heard || told.reason.is_some() {
-            return told;
-        }
-        let reason = Some("earlier_stage");
+        let reason = in_layer(&held.row).or_else(|| (!is_heard).then_some("earlier_stage"));
         row_of(&held.name, &held.row, name, reason, held.owner.clone())
     };
     rows.map(shown).collect()

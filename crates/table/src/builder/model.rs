@@ -200,8 +200,8 @@ impl Pair {
         let census = self.builder.census();
         prop_assert_eq!((census.names, &census.origins), (names.len(), &origins));
         let mut surveyed = BTreeMap::new();
-        self.builder.survey().for_each(|name, _, explain| {
-            surveyed.insert(name.to_vec(), explain());
+        self.builder.survey().for_each(|name, rows| {
+            surveyed.insert(name.to_vec(), rows.explain());
         });
         let explained = names
             .iter()

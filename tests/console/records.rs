@@ -1,0 +1,82 @@
+//! The list of records: searches, owners and counts.
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::wait_for;
+use serde_json::Value;
+
+use super::house::Engine;
+use super::lists::told;
+use crate::cli::site::Site;
+use crate::observe::http;
+
+#[test]
+fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("web", "app.example.org,*.apps.example.org");
+    let hosts = "192.0.2.1 nas.home.arpa\n2001:db8::1 nas.home.arpa\n";
+    let site = engine.serve("hosts lines {\nfallthrough\n}", &[("lines", hosts)])?;
+    site.ports
+        .await_address("app.example.org", [192, 0, 2, 10])?;
+    for (query, expected) in [
+        ("q=NAS.home&type=AAAA", &["nas.home.arpa."][..]),
+        ("q=db8::", &["nas.home.arpa."]),
+        ("q=*.apps.example.org.", &["*.apps.example.org."]),
+        (
+            "q=2.10&type=A",
+            &["app.example.org.", "*.apps.example.org."],
+        ),
+        ("q=web&type=A", &["app.example.org.", "*.apps.example.org."]),
+        ("host=elsewhere", &[]),
+        ("state=hidden", &[]),
+    ] {
+        await_rows(&site, query, "/name", expected)?;
+    }
+    await_rows(&site, "q=nas&type=PTR", "/value", &["nas.home.arpa."; 2])?;
+    // Names below home.arpa count, reverse names do not.
+    ensure!(told(&site, "status")?["names"] == 3);
+    let explained = told(&site, "explain?name=app.example.org")?;
+    ensure!(
+        explained["steps"][0]["text"] == "1 name, not this one",
+        "{explained}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_container_that_replaces_another_is_the_owner() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("old", "app.example.org");
+    let site = engine.serve("", &[])?;
+    let tag = || {
+        let answer = http::request(site.ports.health, "GET", "/api/v1/records", &[])?;
+        answer.field("etag").map(str::to_owned).context("no tag")
+    };
+    await_rows(&site, "type=A", "/owner/name", &["old"])?;
+    let before = tag()?;
+    engine.run("new", "app.example.org");
+    await_rows(&site, "type=A&q=new", "/owner/name", &["new"])?;
+    engine.0.control().destroy(&Engine::id("old"));
+    await_rows(&site, "type=A", "/owner/name", &["new"])?;
+    ensure!(tag()? != before);
+    Ok(())
+}
+
+/// Waits until the rows that a query finds have these values in a field.
+pub(super) fn await_rows(
+    site: &Site,
+    query: &str,
+    field: &str,
+    expected: &[&str],
+) -> anyhow::Result<()> {
+    let mut list = Value::Null;
+    let found = wait_for(|| {
+        list = told(site, &format!("records?{query}")).ok()?;
+        let rows = list["items"].as_array()?.iter();
+        let values: Vec<&str> = rows
+            .filter_map(|row| row.pointer(field)?.as_str())
+            .collect();
+        (values == expected && list["total"] == expected.len()).then_some(())
+    });
+    found.with_context(|| format!("{query}: not {expected:?}: {list}"))
+}
