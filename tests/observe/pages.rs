@@ -136,3 +136,17 @@ fn the_pages_say_what_the_api_says() -> anyhow::Result<()> {
     ensure!(icon.starts_with("well.svg"), "{icon}");
     Ok(())
 }
+
+#[test]
+fn blocks_without_prometheus_are_counted_and_not_exported() -> anyhow::Result<()> {
+    let corefile = format!("{COREFILE}example.net:@dns {{\nbind 127.0.0.1\nwhoami\n}}\n");
+    let site = Site::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))?;
+    let counted = wait_for(|| {
+        site.ports.asked("www.example.net")?;
+        let (_, page) = http::get(site.ports.health, "/").ok()?;
+        page.contains("100 %</b> known here").then_some(())
+    });
+    counted.context("questions are not counted")?;
+    ensure!(site.metric("coredns_dns_requests_total")? == 0.0);
+    Ok(())
+}

@@ -44,8 +44,6 @@ pub const UNWELL: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-1
 /// What the first page shows beside the state.
 #[derive(Clone, Debug, Default)]
 pub struct Home {
-    /// Whether questions are counted.
-    pub is_counted: bool,
     /// What became of questions, oldest first.
     pub samples: Vec<Sample>,
     /// Names that came and went, newest first.
@@ -126,7 +124,7 @@ pub fn home_page(status: &Status, home: &Home) -> String {
         headline: Headline::of_status(status),
         question: last.map_or("", |change| &change.name),
         coast: coast(&home.samples, &home.ports),
-        figures: Figure::all(status, home.is_counted),
+        figures: Figure::all(status),
         changes: home.changes.get(..MAX_CHANGES).unwrap_or(&home.changes),
         places: &home.places,
         names: status.names,

@@ -80,7 +80,7 @@ struct Shared {
 impl Console {
     /// Tells of what generations share, and follows what becomes of questions.
     pub(crate) fn new(parts: &Parts, metrics: &Metrics, readiness: &Readiness) -> Self {
-        let traffic = Traffic::new(parts.server_families.clone());
+        let traffic = Traffic::new(parts);
         parts
             .tasks
             .spawn(traffic.clone().follow(parts.stop.clone()));

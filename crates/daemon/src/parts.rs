@@ -9,7 +9,7 @@ use portolan_server::{Limits, RefusedClients, Server};
 use portolan_table::{Builder, Table};
 use portolan_telemetry::metrics::Metrics;
 use portolan_telemetry::readiness::Readiness;
-use prometheus::{IntGaugeVec, Opts};
+use prometheus::{IntGaugeVec, Opts, Registry};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -40,6 +40,8 @@ pub(crate) struct Parts {
     pub(crate) dnstap: Outputs,
     /// Figures of blocks.
     pub(crate) server_families: portolan_server::Families,
+    /// Figures of blocks without `prometheus`, which only the console shows.
+    pub(crate) unexported_families: portolan_server::Families,
     /// Clients that were refused.
     pub(crate) refused_clients: Arc<RefusedClients>,
     /// Figures of upstreams and caches.
@@ -134,6 +136,7 @@ impl Parts {
             certificates: Watcher::new(registry, &tasks, &stop)?,
             dnstap: Outputs::new(registry, &tasks, &stop)?,
             server_families,
+            unexported_families: portolan_server::Families::register(&Registry::new())?,
             refused_clients: Arc::default(),
             forward_families: portolan_forward::Families::register(registry)?,
             cluster_families: portolan_cluster::Families::register(registry)?,

@@ -157,11 +157,6 @@ impl Block {
         }
     }
 
-    /// Whether queries are counted.
-    pub fn is_counted(&self) -> bool {
-        self.parts.hooks.metrics.is_some()
-    }
-
     /// Which queries it is for.
     pub(crate) fn view(&self) -> &View {
         &self.parts.view

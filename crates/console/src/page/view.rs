@@ -166,10 +166,10 @@ impl Figure {
     }
 
     /// Words where there is no figure.
-    fn none(before: &'static str, value: &str, after: &'static str) -> Self {
+    fn none(value: &str, after: &'static str) -> Self {
         Self {
             class: "",
-            before,
+            before: "",
             field: "",
             value: value.to_owned(),
             unit: "",
@@ -178,12 +178,9 @@ impl Figure {
     }
 
     /// The figures of a minute.
-    pub(super) fn all(status: &Status, is_counted: bool) -> Vec<Self> {
+    pub(super) fn all(status: &Status) -> Vec<Self> {
         let Some(rate) = status.queries_per_s else {
-            return vec![match is_counted {
-                true => Self::none("", "Nobody", " has asked within the last minute"),
-                false => Self::none("Only with ", "prometheus", " are questions counted"),
-            }];
+            return vec![Self::none("Nobody", " has asked within the last minute")];
         };
         let share = |field, share: Option<f64>, after| {
             Self::new(field, share.unwrap_or_default(), PERCENT, ["", after])

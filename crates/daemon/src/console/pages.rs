@@ -32,7 +32,6 @@ impl Console {
         let host = &status.host;
         let turnover = self.0.builder.turnover().last_of(PORTS, is_host);
         let mut home = Home {
-            is_counted: self.0.traffic.is_counted(),
             samples: self.0.traffic.samples(),
             places: self.places(&census, host),
             upstreams: upstreams.iter().map(line).collect(),

@@ -9,6 +9,8 @@ use portolan_server::{Families, Totals};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use crate::parts::Parts;
+
 /// How often it is looked at: as often as the chart of ten minutes has points.
 const EVERY: Duration = Duration::from_millis(5_357);
 
@@ -18,12 +20,13 @@ pub(super) const SPAN: Duration = Duration::from_secs(600);
 /// Over how many looks shares are taken: a minute.
 const MINUTE: usize = 11;
 
-/// What became of questions, of those that are counted: blocks without `prometheus` count
-/// none. Clones are the same.
+/// What became of questions. Clones are the same.
 #[derive(Clone)]
 pub(crate) struct Traffic {
-    /// What is counted.
-    families: Families,
+    /// What blocks with `prometheus` count.
+    exported: Families,
+    /// What the others count.
+    unexported: Families,
     /// What was counted at the last looks, oldest first.
     looks: Arc<Mutex<VecDeque<(Instant, Totals)>>>,
 }
@@ -32,9 +35,10 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     /// What these have counted.
-    pub(crate) fn new(families: Families) -> Self {
+    pub(crate) fn new(parts: &Parts) -> Self {
         Self {
-            families,
+            exported: parts.server_families.clone(),
+            unexported: parts.unexported_families.clone(),
             looks: Arc::default(),
         }
     }
@@ -48,7 +52,7 @@ impl Traffic {
                 () = stop.cancelled() => return,
                 _ = ticks.tick() => {}
             }
-            let look = (Instant::now(), self.families.totals());
+            let look = (Instant::now(), self.totals());
             let mut looks = self.lock();
             looks.push_back(look);
             if looks.len() > POINTS + MINUTE {
@@ -82,7 +86,7 @@ impl Traffic {
 
     /// Adds what became of questions within the last minute to a status.
     pub(super) fn tell(&self, status: &mut Status) {
-        let now = (Instant::now(), self.families.totals());
+        let now = (Instant::now(), self.totals());
         let looks = self.lock();
         let first = looks.len().saturating_sub(MINUTE);
         let Some((then, before)) = looks.get(first) else {
@@ -107,9 +111,9 @@ impl Traffic {
         status.p99_ms = since.p99().map(|seconds| seconds * 1_000.0);
     }
 
-    /// Whether any questions are counted.
-    pub(super) fn is_counted(&self) -> bool {
-        !self.families.totals().times.is_empty()
+    /// What all blocks have counted.
+    fn totals(&self) -> Totals {
+        self.unexported.added_to(self.exported.totals())
     }
 
     /// The looks, locked. A panic elsewhere leaves them as good as they were.

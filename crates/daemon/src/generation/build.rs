@@ -1,6 +1,6 @@
 //! From a configuration to what it has at work.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_config as config;
@@ -37,6 +37,8 @@ pub(super) struct Build<'a> {
     listeners: Listeners,
     /// Zones and their blocks, by listener.
     routes: BTreeMap<ListenAddr, Vec<(Name, Arc<Block>)>>,
+    /// The listeners that have a block with `prometheus`.
+    exported: BTreeSet<ListenAddr>,
 }
 
 // === impl Build ===
@@ -51,6 +53,7 @@ impl<'a> Build<'a> {
             keys: Arc::default(),
             listeners: Listeners::default(),
             routes: BTreeMap::new(),
+            exported: BTreeSet::new(),
         }
     }
 
@@ -75,7 +78,7 @@ impl<'a> Build<'a> {
         }
         for (listener, zones) in self.routes {
             let label = listener.label();
-            let counted = zones.iter().any(|(_, block)| block.is_counted());
+            let counted = self.exported.contains(&listener);
             let unrouted = counted.then(|| self.parts.server_families.block(&label, "dropped", ""));
             // Several blocks may have a zone, each by its view.
             let mut served: Vec<&Name> = Vec::new();
@@ -138,10 +141,13 @@ impl<'a> Build<'a> {
                 let zone = translate::longest_zone(&zones);
                 let (label, zone) = (listener.label(), zone.to_string());
                 let view = block.view_name();
-                let metrics = block
-                    .prometheus
-                    .as_ref()
-                    .map(|_| self.parts.server_families.block(&label, &zone, view));
+                let families = if block.prometheus.is_some() {
+                    self.exported.insert(listener);
+                    &self.parts.server_families
+                } else {
+                    &self.parts.unexported_families
+                };
+                let metrics = Some(families.block(&label, &zone, view));
                 for name in block.handlers() {
                     let labels = [label.clone(), zone.clone(), view.to_owned()];
                     self.next.enabled.insert((labels, name));

@@ -23,9 +23,13 @@ pub struct Totals {
 // === impl Families ===
 
 impl Families {
-    /// What became of all queries of blocks that are counted.
+    /// What became of all queries that these families count.
     pub fn totals(&self) -> Totals {
-        let mut totals = Totals::default();
+        self.added_to(Totals::default())
+    }
+
+    /// The same, added to the totals of other families.
+    pub fn added_to(&self, mut totals: Totals) -> Totals {
         for family in self.responses.collect() {
             for metric in family.get_metric() {
                 let count = whole(metric.get_counter().get_value());
