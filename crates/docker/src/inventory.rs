@@ -47,6 +47,7 @@ use self::container::Former;
 use self::container::Inspection;
 use self::container::Served;
 use self::ended::Ended;
+use self::mislabeled::Mislabeled;
 use self::refusals::Refusals;
 use self::teller::Teller;
 use self::teller::points_to;
@@ -70,6 +71,7 @@ mod actions;
 mod clashes;
 mod container;
 mod ended;
+mod mislabeled;
 mod refusals;
 mod teller;
 mod unseen;
@@ -124,6 +126,8 @@ pub(crate) struct Inventory {
     ended: Ended,
     /// Containers whose bad labels have been reported.
     reported: HashSet<Id>,
+    /// Containers that have such labels now.
+    mislabeled: Mislabeled,
     /// Names that services of two projects have.
     clashes: Clashes,
     /// Networks that names are to point into, and that no container is in.
@@ -155,6 +159,7 @@ impl Inventory {
             touched: None,
             ended: Ended::default(),
             reported: HashSet::new(),
+            mislabeled: Mislabeled::default(),
             clashes: Clashes::default(),
             unseen,
             vacant: Vacant::default(),
@@ -175,6 +180,11 @@ impl Inventory {
         self.name_count
     }
 
+    /// How many running containers have labels that cannot be used.
+    pub(crate) fn mislabeled_count(&self) -> usize {
+        self.mislabeled.count()
+    }
+
     /// Takes an event.
     pub(crate) fn handle_event(&mut self, event: Event, now: Instant) -> Actions {
         let mut actions = Actions::default();
@@ -189,6 +199,7 @@ impl Inventory {
             time,
         } = &event;
         let (id, action, time) = (Arc::clone(id), *action, *time);
+        self.mislabeled.handle_event(&id, action);
         match action {
             Action::Start | Action::Unpause => self.ended.forget(&id),
             Action::Die | Action::Stop | Action::Destroy if self.containers.contains_key(&id) => {
@@ -309,6 +320,9 @@ impl Inventory {
             actions.relist = true;
             return actions;
         }
+        let is_followed = |id: &str| self.containers.contains_key(id);
+        self.mislabeled
+            .doubt(|id| touched.contains(id), is_followed);
         // What is kept comes first, what is said afterwards: what is freed
         // between pieces that stay is memory lost.
         let with_stopped = self.config.keeps_stopped;
@@ -317,6 +331,8 @@ impl Inventory {
             if is_wanted && !touched.contains(&observed.id) {
                 self.vacate(observed, now, &mut actions);
                 self.on_listed(observed, now, &mut actions);
+                let runs = observed.process == Process::Running;
+                self.mislabeled.set_running(&observed.id, runs);
             }
         });
         drop(list);
@@ -710,6 +726,8 @@ impl Inventory {
                 });
             }
         }
+        let runs = container.process == Process::Running;
+        self.mislabeled.note(id, problems.count > 0, runs);
         let is_wrong = problems.count > 0 || misspelt.is_some();
         if is_wrong && !self.reported.contains(id) {
             if self.reported.len() >= MAX_REPORTED {

@@ -27,6 +27,8 @@ pub struct Families {
     pub(crate) last_sync: Gauge,
     /// Names of all containers, each counted once a container.
     pub(crate) names: IntGauge,
+    /// Running containers with labels that cannot be used.
+    pub(crate) mislabeled: IntGauge,
 }
 
 // === impl Families ===
@@ -70,6 +72,10 @@ impl Families {
                 "portolan_docker_last_sync_timestamp_seconds",
                 "When a container list was last taken over, as a Unix time.",
             )?,
+            mislabeled: IntGauge::new(
+                "portolan_docker_mislabeled_containers",
+                "Running containers with labels that cannot be used.",
+            )?,
             names: IntGauge::new(
                 "portolan_docker_names",
                 "Names that containers assert, counted once a container.",
@@ -83,6 +89,7 @@ impl Families {
         registry.register(Box::new(families.invalid_names.clone()))?;
         registry.register(Box::new(families.last_sync.clone()))?;
         registry.register(Box::new(families.names.clone()))?;
+        registry.register(Box::new(families.mislabeled.clone()))?;
         Ok(families)
     }
 }

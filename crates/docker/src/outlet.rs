@@ -54,6 +54,8 @@ struct Share {
     containers: i64,
     /// Names.
     names: i64,
+    /// Containers with labels that cannot be used.
+    mislabeled: i64,
 }
 
 /// Nobody takes changes any more.
@@ -261,6 +263,7 @@ impl Outlet {
             connected: i64::from(is_connected),
             containers: number(inventory.container_count()),
             names: number(inventory.name_count()),
+            mislabeled: number(inventory.mislabeled_count()),
         };
         self.share_out(share);
         self.share = share;
@@ -286,6 +289,9 @@ impl Outlet {
         let containers = self.metrics.containers.with_label_values(&endpoint);
         containers.add(share.containers - old.containers);
         self.metrics.names.add(share.names - old.names);
+        self.metrics
+            .mislabeled
+            .add(share.mislabeled - old.mislabeled);
     }
 }
 
