@@ -7,6 +7,7 @@ mod explain;
 mod house;
 mod lists;
 mod pages;
+mod problems;
 mod readers;
 mod records;
 mod schema;

@@ -1,9 +1,9 @@
 //! Whether all is well.
 
+mod problems;
+
 use serde::Deserialize;
 use serde::Serialize;
-
-use crate::phrase::all;
 
 /// Whether all is well, and the figures that go with it. It is flat and has short texts, for
 /// widgets of other pages.
@@ -111,8 +111,26 @@ pub struct Health {
     pub has_reload_failed: bool,
     /// Lines of hosts files that are left out, by file.
     pub bad_lines: Vec<(String, u64)>,
-    /// Files of Traefik's that are read in part only.
+    /// Routers of Traefik's files that are left out.
     pub bad_routers: u64,
+    /// Files of Traefik's that cannot be read.
+    pub bad_files: Vec<String>,
+    /// Running containers with labels that cannot be used.
+    pub bad_labels: u64,
+    /// Whether names come from an engine.
+    pub has_docker: bool,
+    /// Names that several members have.
+    pub name_clashes: Vec<String>,
+    /// Answers within the last minute.
+    pub answers: u64,
+    /// How many of them were SERVFAIL.
+    pub failures: u64,
+    /// How many of those were so because too many questions waited.
+    pub rejected: u64,
+    /// For how long no upstream has answered, in words, and since when.
+    pub cut_off: Option<(String, String)>,
+    /// Upstreams that have sent questions back lately.
+    pub loops: Vec<String>,
 }
 
 /// A member that is away.
@@ -145,7 +163,7 @@ impl Health {
                 "The server starts.".to_owned(),
                 "Not all sources have told their names yet.".to_owned(),
             ),
-            None if self.names == 0 && self.upstreams.is_empty() => (
+            None if self.names == 0 && (self.has_docker || self.upstreams.is_empty()) => (
                 "No names yet.".to_owned(),
                 "Give a container the label joyride.host.name.".to_owned(),
             ),
@@ -185,136 +203,6 @@ impl Health {
         };
         format!("{}{places}.{upstreams}", count(self.names, "name"))
     }
-
-    /// What is not as it should be, worst first.
-    fn problems(&self) -> Vec<Problem> {
-        let mut problems = self.critical();
-        problems.extend(self.warnings());
-        problems
-    }
-
-    /// The upstreams that fail, and what each does.
-    fn failing(&self) -> Vec<(&str, &str)> {
-        let upstreams = self.upstreams.iter();
-        upstreams
-            .filter_map(|(address, failure)| Some((address.as_str(), failure.as_deref()?)))
-            .collect()
-    }
-
-    /// What clients notice, or soon will.
-    fn critical(&self) -> Vec<Problem> {
-        let critical =
-            |code, title, text, remedy| Problem::new(code, "critical", title, text, remedy);
-        let mut problems = Vec::new();
-        let failing = self.failing();
-        if !failing.is_empty() && failing.len() == self.upstreams.len() {
-            let failures = failing
-                .iter()
-                .map(|(address, failure)| format!("{address} {failure}"));
-            let failures = all(&failures.collect::<Vec<_>>());
-            let text = format!(
-                "The {} names known here are answered; others fail.",
-                self.names
-            );
-            let remedy = format!("See whether this host reaches the Internet: {failures}.");
-            problems.push(critical(
-                "no_upstream",
-                "No upstream answers.".into(),
-                text,
-                remedy,
-            ));
-        }
-        if let Some((away, since)) = &self.docker_away {
-            let text = format!(
-                "What was known {away} ago is still answered; new containers are not seen."
-            );
-            let remedy = "Start the engine. It is tried again every 10 seconds.".into();
-            problems.push(Problem {
-                since: Some(since.clone()),
-                ..critical("docker_away", "Docker is away.".into(), text, remedy)
-            });
-        }
-        for Absent { name, withdrawn } in &self.members_away {
-            let title = format!("{name} is away.");
-            let names = match withdrawn {
-                Some((1, ago, _)) => format!("Its name was withdrawn {ago} ago."),
-                Some((names, ago, _)) => format!("Its {names} names were withdrawn {ago} ago."),
-                None => "Its names were withdrawn.".to_owned(),
-            };
-            let text = format!("{names} All others are answered.");
-            let remedy = "See whether the host runs, and whether port 7946 is open to it.".into();
-            problems.push(Problem {
-                since: withdrawn.as_ref().map(|(.., since)| since.clone()),
-                ..critical("member_failed", title, text, remedy)
-            });
-        }
-        if self.is_alone && self.members_away.is_empty() {
-            let title = format!("{} is alone in its cluster.", self.host);
-            let text = "Its own names are answered; those of other hosts are not known.".into();
-            let remedy = "Open port 7946 between the hosts, over UDP and TCP, and name them in \
-                          cluster_seeds."
-                .into();
-            problems.push(critical("alone", title, text, remedy));
-        }
-        problems
-    }
-
-    /// What somebody should look at by day.
-    fn warnings(&self) -> Vec<Problem> {
-        let warning =
-            |code, title, text, remedy| Problem::new(code, "warning", title, text, remedy);
-        let mut problems = Vec::new();
-        let failing = self.failing();
-        if failing.len() < self.upstreams.len() {
-            for (address, failure) in failing {
-                let title = format!("{address} does not answer.");
-                let text = format!("It {failure}. The other upstreams are asked.");
-                let remedy = format!("See whether this host reaches {address}.");
-                problems.push(warning("upstream_fails", title, text, remedy));
-            }
-        }
-        if self.has_reload_failed {
-            let title = "The last change of the configuration is not in effect.".into();
-            let text = "It has mistakes, and the one before is kept.".into();
-            problems.push(warning(
-                "reload_failed",
-                title,
-                text,
-                "Run portolan check.".into(),
-            ));
-        }
-        for (file, lines) in &self.bad_lines {
-            let title = match lines {
-                1 => format!("1 line of {file} is left out."),
-                _ => format!("{lines} lines of {file} are left out."),
-            };
-            let remedy = "The log has each line, and what is wrong with it.".into();
-            problems.push(warning("bad_hosts_lines", title, String::new(), remedy));
-        }
-        if self.bad_routers > 0 {
-            let title = "Files of Traefik's are read in part only.".into();
-            let text = format!("Of their routers {} are left out.", self.bad_routers);
-            let remedy = "The log has each router, and what is wrong with it.".into();
-            problems.push(warning("bad_traefik_file", title, text, remedy));
-        }
-        problems
-    }
-}
-
-// === impl Problem ===
-
-impl Problem {
-    /// A problem that began nobody knows when.
-    fn new(code: &str, severity: &str, title: String, text: String, remedy: String) -> Self {
-        Self {
-            code: code.to_owned(),
-            severity: severity.to_owned(),
-            title,
-            text,
-            remedy,
-            since: None,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -345,6 +233,27 @@ mod tests {
         assert_eq!(status.problem_count, 0);
         let empty = Health::default().judge();
         assert_eq!(empty.title, "No names yet.");
+    }
+
+    #[test]
+    fn failures_are_a_problem_when_they_are_many_and_a_large_share() {
+        for (answers, failures, title) in [
+            (9, 9, "All is well."),
+            (201, 10, "All is well."),
+            (200, 10, "1 of 20 answers fails."),
+            (19, 10, "Most answers fail."),
+        ] {
+            assert_eq!(
+                Health {
+                    answers,
+                    failures,
+                    ..well()
+                }
+                .judge()
+                .title,
+                title
+            );
+        }
     }
 
     #[test]

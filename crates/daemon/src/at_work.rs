@@ -1,5 +1,6 @@
 //! The configuration in effect, as people are told of it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -123,6 +124,17 @@ impl Layout {
             }
         }
         None
+    }
+
+    /// The files of Traefik's that cannot be parsed.
+    pub(crate) fn broken_files(&self) -> BTreeSet<Arc<str>> {
+        let mut files = BTreeSet::new();
+        for source in &self.sources {
+            if let Tellers::Traefik(_, task) = &source.tellers {
+                files.extend(task.broken.borrow().iter().cloned());
+            }
+        }
+        files
     }
 
     /// Whether names come from an engine.

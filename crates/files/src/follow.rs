@@ -5,6 +5,7 @@
 //! is one way from the disk to whoever follows. Disk and parsing are the
 //! blocking pool's work.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub struct Handle {
     /// Becomes true once what the files said at first is served. A file that is
     /// not there does not hold it up.
     pub ready: watch::Receiver<bool>,
+    /// The files that cannot be parsed at all. A hosts file is never among them.
+    pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
 }
 
 /// What to follow, and how.
@@ -107,6 +110,8 @@ pub(crate) struct Outlet {
     changes: mpsc::Sender<Batch>,
     /// Told when the first changes are served; gone from then on.
     ready: Option<watch::Sender<bool>>,
+    /// Told which files cannot be parsed.
+    broken: watch::Sender<BTreeSet<Arc<str>>>,
 }
 
 /// Why a task cannot go on.
@@ -298,8 +303,18 @@ impl Outlet {
         let outlet = Self {
             changes,
             ready: Some(told),
+            broken: watch::Sender::default(),
         };
-        (outlet, Handle { ready })
+        let broken = outlet.broken.subscribe();
+        (outlet, Handle { ready, broken })
+    }
+
+    /// Notes whether a file is there and cannot be parsed.
+    pub(crate) fn set_broken(&self, path: &Arc<str>, is_broken: bool) {
+        self.broken.send_if_modified(|broken| match is_broken {
+            true => broken.insert(Arc::clone(path)),
+            false => broken.remove(path),
+        });
     }
 
     /// Whether it has sent nothing yet.

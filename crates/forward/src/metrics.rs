@@ -319,6 +319,20 @@ impl Families {
             stale: families.stale.with_label_values(&labels),
         }
     }
+
+    /// The upstreams that have sent questions back, and how many each.
+    pub fn loops(&self) -> Vec<(String, f64)> {
+        let families = self.inner.loops.collect();
+        let series = families.iter().flat_map(|family| family.get_metric());
+        let loops = series.filter_map(|metric| {
+            let (to, count) = (
+                metric.get_label().first()?,
+                metric.get_counter().get_value(),
+            );
+            (count > 0.0).then(|| (to.value().to_owned(), count))
+        });
+        loops.collect()
+    }
 }
 
 impl fmt::Debug for Families {

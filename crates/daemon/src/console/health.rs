@@ -1,12 +1,14 @@
 //! Whether all is well, and the figures that go with it.
 
-use portolan_console::{Absent, Health, Status, age};
+use portolan_console::{Health, Status, age};
 use portolan_forward::UpstreamState;
 use portolan_table::{Census, Origin};
 use portolan_telemetry::readiness::Status as Readiness;
 
+use super::members::clashes;
 use super::series::series;
 use super::sources::BAD_LINES;
+use super::traffic::Traffic;
 use super::upstreams::{failure, upstreams};
 use super::{Console, since, stamp};
 use crate::version;
@@ -26,17 +28,7 @@ impl Console {
         let (census, figures) = shared.builder.census().await;
         let origins = || census.origins.keys();
         let members = shared.clusters.members();
-        let is_away = |state: &str| matches!(state, "failed" | "silent");
-        let members_away = members.iter().filter(|member| is_away(&member.state));
-        let members_away: Vec<_> = members_away
-            .map(|member| {
-                let withdrawn = self.withdrawn(&member.id);
-                Absent {
-                    name: member.name.clone(),
-                    withdrawn: withdrawn.map(|(names, at)| (names, age(since(at)), stamp(at))),
-                }
-            })
-            .collect();
+        let (minute, span) = shared.traffic.last_minute();
         let upstreams = upstreams(&layout).into_iter();
         let upstreams: Vec<UpstreamState> = upstreams.map(|(upstream, _)| upstream).collect();
         let has_docker = layout.has_docker();
@@ -45,9 +37,10 @@ impl Console {
             .iter()
             .find_map(|block| layout.docker_away(block));
         let readiness = shared.readiness.status();
-        let [bad_lines, bad_routers, entries, octets, memory] = &self.series(&[
+        let [bad_lines, bad_routers, bad_labels, entries, octets, memory] = &self.series(&[
             BAD_LINES,
             BAD_ROUTERS,
+            "portolan_docker_mislabeled_containers",
             "coredns_cache_entries",
             "portolan_cache_size_bytes",
             "process_resident_memory_bytes",
@@ -74,7 +67,16 @@ impl Console {
             has_reload_failed: shared.at_work.has_failed(),
             bad_lines: bad_lines.cloned().collect(),
             bad_routers: sum(bad_routers),
-            members_away,
+            bad_files: layout
+                .broken_files()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            bad_labels: sum(bad_labels),
+            has_docker,
+            members_away: self.absent(&members),
+            name_clashes: clashes(&members),
+            ..shared.traffic.health(&minute)
         };
         let docker = if away.is_some() { "away" } else { "connected" };
         let mut status = Status {
@@ -96,7 +98,7 @@ impl Console {
             loaded: layout.loaded.map(stamp),
             ..health.judge()
         };
-        shared.traffic.tell(&mut status);
+        Traffic::tell(&minute, span, &mut status);
         (status, census, upstreams)
     }
 

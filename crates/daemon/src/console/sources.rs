@@ -58,6 +58,10 @@ impl Console {
                 names.entry(("hosts", file.as_str().into())).or_insert(0);
             }
         }
+        let broken = layout.broken_files();
+        for file in &broken {
+            names.entry(("traefik", Arc::clone(file))).or_insert(0);
+        }
         items.extend(names.into_iter().map(|((kind, name), names)| {
             let file = if kind == "config" { INLINE } else { &*name };
             let mut bad = bad_lines
@@ -73,7 +77,8 @@ impl Console {
                 state: "read".to_owned(),
                 names,
                 since: None,
-                problem: bad,
+                problem: bad
+                    .or_else(|| broken.contains(&name).then(|| "cannot be read".to_owned())),
             }
         }));
         items

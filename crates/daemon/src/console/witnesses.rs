@@ -65,7 +65,7 @@ impl Witnesses {
                     let (config, name) = (Arc::clone(config), name.clone());
                     asked.spawn_blocking(move || Word::Lines(layer, lines_with(&config, &name)));
                 }
-                Tellers::Traefik(config) => {
+                Tellers::Traefik(config, _) => {
                     let files = held.iter().filter_map(|held| match &held.row.source {
                         Source::TraefikFile(path) if source.has(held.row.layer) => Some(path),
                         _ => None,

@@ -22,8 +22,8 @@ pub(crate) enum Tellers {
     Engines(Vec<Engine>),
     /// The files of a `hosts` directive.
     Hosts(Arc<files::Config>),
-    /// The files of a `traefik-externals` directive.
-    Traefik(Arc<files::traefik::Config>),
+    /// The files of a `traefik-externals` directive, and the task that follows them.
+    Traefik(Arc<files::traefik::Config>, files::Handle),
 }
 
 /// An engine.

@@ -104,7 +104,7 @@ impl SourceConfig for ExternalsConfig {
             context.add_layer(WildcardDepth::One, None).await;
             let host_ips = ASKER.follow(&self.directive.host, context);
             let told = told(&self.directive.value, host_ips, context.layer);
-            let tellers = Tellers::Traefik(Arc::new(told.clone()));
+            let config = Arc::new(told.clone());
             let handle = TraefikTask::spawn(
                 told,
                 context.parts.builder.batches(),
@@ -112,6 +112,7 @@ impl SourceConfig for ExternalsConfig {
                 &context.parts.tasks,
                 context.stop.clone(),
             );
+            let tellers = Tellers::Traefik(config, handle.clone());
             Ok(Started::from_files(handle.ready, tellers))
         })
     }

@@ -165,6 +165,9 @@ impl TraefikTask {
         let mut changes = Vec::new();
         let mut is_reload = self.outlet.is_fresh();
         for load in look.loads {
+            if let Some(parsed) = &load.parsed {
+                self.outlet.set_broken(&load.path, parsed.is_err());
+            }
             match load.parsed {
                 Some(Ok(parsed)) => {
                     is_reload = true;
@@ -185,6 +188,7 @@ impl TraefikTask {
         for path in look.withdrawn {
             is_reload = true;
             self.told.remove(&path);
+            self.outlet.set_broken(&path, false);
             if self.ledger.remove(&path) {
                 info!(plugin = PLUGIN, file = %path, "Traefik file is gone, names withdrawn");
                 changes.push(self.change(path, &[]));

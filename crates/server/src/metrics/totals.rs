@@ -16,6 +16,8 @@ pub struct Totals {
     pub upstream: u64,
     /// Those that failed, whoever did so.
     pub failed: u64,
+    /// Those of the failed that found no place to wait for upstreams.
+    pub rejected: u64,
     /// How many took no longer than so many seconds.
     pub times: Vec<(f64, u64)>,
 }
@@ -30,6 +32,7 @@ impl Families {
 
     /// The same, added to the totals of other families.
     pub fn added_to(&self, mut totals: Totals) -> Totals {
+        totals.rejected += self.pending_rejected.get();
         for family in self.responses.collect() {
             for metric in family.get_metric() {
                 let count = whole(metric.get_counter().get_value());
@@ -74,6 +77,7 @@ impl Totals {
             cached: self.cached.saturating_sub(before.cached),
             upstream: self.upstream.saturating_sub(before.upstream),
             failed: self.failed.saturating_sub(before.failed),
+            rejected: self.rejected.saturating_sub(before.rejected),
             times: times
                 .map(|(index, (bound, count))| (*bound, count.saturating_sub(earlier(index))))
                 .collect(),

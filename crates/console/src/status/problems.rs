@@ -1,0 +1,224 @@
+//! What can be wrong, and its sentences.
+
+use super::Absent;
+use super::Health;
+use super::Problem;
+use crate::phrase::all;
+use crate::phrase::file_name;
+
+/// Failures are a problem from one in so many answers on, as for the alert.
+const ONE_IN: u64 = 20;
+
+/// Fewer failures than these in a minute are none: one broken name on a quiet network makes
+/// that many.
+const MIN_FAILURES: u64 = 10;
+
+// === impl Health ===
+
+impl Health {
+    /// What is not as it should be, worst first.
+    pub(super) fn problems(&self) -> Vec<Problem> {
+        let mut problems = self.critical();
+        problems.extend(self.failed_answers());
+        problems.extend(self.warnings());
+        problems.extend(self.bad_input());
+        problems
+    }
+
+    /// The upstreams that fail, and what each does.
+    fn failing(&self) -> Vec<(&str, &str)> {
+        let upstreams = self.upstreams.iter();
+        upstreams
+            .filter_map(|(address, failure)| Some((address.as_str(), failure.as_deref()?)))
+            .collect()
+    }
+
+    /// What clients notice, or soon will.
+    fn critical(&self) -> Vec<Problem> {
+        let critical =
+            |code, title, text, remedy| Problem::new(code, "critical", title, text, remedy);
+        let mut problems = Vec::new();
+        let failing = self.failing();
+        if !failing.is_empty() && failing.len() == self.upstreams.len() {
+            let failures = failing
+                .iter()
+                .map(|(address, failure)| format!("{address} {failure}"));
+            let failures = all(&failures.collect::<Vec<_>>());
+            let known = match self.names {
+                1 => "The name known here is answered".to_owned(),
+                names => format!("The {names} names known here are answered"),
+            };
+            let text = match &self.cut_off {
+                Some((age, _)) => format!("{known}; others have failed for {age}."),
+                None => format!("{known}; others fail."),
+            };
+            let remedy = format!("See whether this host reaches the Internet: {failures}.");
+            problems.push(Problem {
+                since: self.cut_off.as_ref().map(|(_, since)| since.clone()),
+                ..critical("no_upstream", "No upstream answers.".into(), text, remedy)
+            });
+        }
+        if let Some((away, since)) = &self.docker_away {
+            let text = format!(
+                "What was known {away} ago is still answered; new containers are not seen."
+            );
+            let remedy = "Start the engine. It is tried again every 10 seconds.".into();
+            problems.push(Problem {
+                since: Some(since.clone()),
+                ..critical("docker_away", "Docker is away.".into(), text, remedy)
+            });
+        }
+        for Absent { name, withdrawn } in &self.members_away {
+            let title = format!("{name} is away.");
+            let names = match withdrawn {
+                Some((1, ago, _)) => format!("Its name was withdrawn {ago} ago."),
+                Some((names, ago, _)) => format!("Its {names} names were withdrawn {ago} ago."),
+                None => "Its names were withdrawn.".to_owned(),
+            };
+            let text = format!("{names} All others are answered.");
+            let remedy = "See whether the host runs, and whether port 7946 is open to it.".into();
+            problems.push(Problem {
+                since: withdrawn.as_ref().map(|(.., since)| since.clone()),
+                ..critical("member_failed", title, text, remedy)
+            });
+        }
+        if self.is_alone && self.members_away.is_empty() {
+            let title = format!("{} is alone in its cluster.", self.host);
+            let text = "Its own names are answered; those of other hosts are not known.".into();
+            let remedy = "Open port 7946 between the hosts, over UDP and TCP, and name them in \
+                          cluster_seeds."
+                .into();
+            problems.push(critical("alone", title, text, remedy));
+        }
+        problems
+    }
+
+    /// Answers that have failed within the last minute.
+    fn failed_answers(&self) -> Vec<Problem> {
+        let Self {
+            answers,
+            failures,
+            rejected,
+            ..
+        } = *self;
+        let mut problems = Vec::new();
+        // Without any upstream, failures are no news.
+        if failures >= MIN_FAILURES && failures * ONE_IN >= answers && self.cut_off.is_none() {
+            let title = match answers / failures {
+                ..=1 => "Most answers fail.".to_owned(),
+                share => format!("1 of {share} answers fails."),
+            };
+            let text = format!("{failures} of {answers} were SERVFAIL within the last minute.");
+            let remedy = "With errors in the configuration the log has the names, and portolan \
+                          explain tells why."
+                .into();
+            problems.push(Problem::new("failures", "critical", title, text, remedy));
+        }
+        if rejected > 0 {
+            let title = "Too many questions wait for upstreams.".into();
+            let text = format!("{rejected} got SERVFAIL for that within the last minute.");
+            let remedy = "portolan top shows which upstream is slow, and what is asked.".into();
+            problems.push(Problem::new("overloaded", "critical", title, text, remedy));
+        }
+        problems
+    }
+
+    /// What somebody should look at by day.
+    fn warnings(&self) -> Vec<Problem> {
+        let warning =
+            |code, title, text, remedy| Problem::new(code, "warning", title, text, remedy);
+        let mut problems = Vec::new();
+        let failing = self.failing();
+        if failing.len() < self.upstreams.len() {
+            for (address, failure) in failing {
+                let title = format!("{} does not answer.", short(address));
+                let text = format!("It {failure}. The other upstreams are asked.");
+                let remedy = format!("See whether this host reaches {address}.");
+                problems.push(warning("upstream_fails", title, text, remedy));
+            }
+        }
+        for address in &self.loops {
+            let title = format!("{} sends questions back.", short(address));
+            let text = "It asks this server what this server asks it.".into();
+            let remedy = "Forward to another server, here or there.".into();
+            problems.push(warning("loop", title, text, remedy));
+        }
+        if self.has_reload_failed {
+            let title = "The last change of the configuration is not in effect.".into();
+            let text = "It has mistakes, and the one before is kept.".into();
+            problems.push(warning(
+                "reload_failed",
+                title,
+                text,
+                "Run portolan check.".into(),
+            ));
+        }
+        for name in &self.name_clashes {
+            let title = format!("Two hosts are called {name}.");
+            let text = "Both work, but cannot be told apart.".into();
+            let remedy = "Set node_name (NODE_NAME) on each host.".into();
+            problems.push(warning("name_clash", title, text, remedy));
+        }
+        problems
+    }
+
+    /// What cannot be used of files and labels.
+    fn bad_input(&self) -> Vec<Problem> {
+        let warning =
+            |code, title, text, remedy| Problem::new(code, "warning", title, text, remedy);
+        let mut problems = Vec::new();
+        if let [file, others @ ..] = &self.bad_files[..] {
+            let title = match others.len() {
+                0 => format!("{} cannot be read.", file_name(file)),
+                more => format!("{} and {more} more cannot be read.", file_name(file)),
+            };
+            let text = "What was read before is still answered.".into();
+            let remedy = format!("The log says what is wrong with {file}.");
+            problems.push(warning("bad_traefik_file", title, text, remedy));
+        }
+        for (file, lines) in &self.bad_lines {
+            let title = match lines {
+                1 => format!("1 line of {file} is left out."),
+                _ => format!("{lines} lines of {file} are left out."),
+            };
+            let remedy = "The log has each line, and what is wrong with it.".into();
+            problems.push(warning("bad_hosts_lines", title, String::new(), remedy));
+        }
+        if self.bad_routers > 0 {
+            let title = "Files of Traefik's are read in part only.".into();
+            let text = format!("Of their routers {} are left out.", self.bad_routers);
+            let remedy = "The log has each router, and what is wrong with it.".into();
+            problems.push(warning("bad_traefik_file", title, text, remedy));
+        }
+        if self.bad_labels > 0 {
+            let title = match self.bad_labels {
+                1 => "1 container has labels that cannot be used.".to_owned(),
+                many => format!("{many} containers have labels that cannot be used."),
+            };
+            let remedy = "The log has each container, and what is wrong with it.".into();
+            problems.push(warning("bad_labels", title, String::new(), remedy));
+        }
+        problems
+    }
+}
+
+// === impl Problem ===
+
+impl Problem {
+    /// A problem that began nobody knows when.
+    fn new(code: &str, severity: &str, title: String, text: String, remedy: String) -> Self {
+        Self {
+            code: code.to_owned(),
+            severity: severity.to_owned(),
+            title,
+            text,
+            remedy,
+            since: None,
+        }
+    }
+}
+
+/// An address without the usual port.
+fn short(address: &str) -> &str {
+    address.strip_suffix(":53").unwrap_or(address)
+}
