@@ -1,6 +1,7 @@
 //! What people and programs are told of a running server: the pages, and the API.
 
 mod browser;
+mod causes;
 mod container;
 mod events;
 mod explain;

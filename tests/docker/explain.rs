@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 
 use super::engine::Container;
 use super::engine::Engine;
 use super::engine::names_label;
 use super::server::Server;
+use crate::observe::explain::await_told;
 use crate::observe::explain::told;
 use crate::support::portolan;
 
@@ -48,16 +47,12 @@ fn await_cause(
     expected: &str,
 ) -> anyhow::Result<()> {
     let expected = expected.replace('@', container.name());
-    let mut last = None;
-    let found = wait_for(|| {
-        let found = told(server.health_port(), &format!("name={name}"));
-        let is_it = found
-            .as_ref()
-            .is_ok_and(|(it, text)| it == cause && *text == expected);
-        last = Some(found);
-        is_it.then_some(())
-    });
-    found.with_context(|| format!("{name}: {last:#?}\nexpected {cause}: {expected}"))
+    await_told(
+        server.health_port(),
+        &format!("name={name}"),
+        cause,
+        &expected,
+    )
 }
 
 #[test]
@@ -139,16 +134,14 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
          NXDOMAIN. -> docker start @",
     )?;
     web.remove()?;
-    let expected = format!(
-        "Nobody here knows ends.example.org. Container {} on this host had it until ",
-        web.name()
-    );
-    let found = wait_for(|| {
-        let (cause, sentences) = told(server.health_port(), "name=ends.example.org").ok()?;
-        let is_it = cause == "removed" && sentences.starts_with(&expected);
-        (is_it && sentences.ends_with(" s ago. Clients get NXDOMAIN.")).then_some(())
-    });
-    found.with_context(|| format!("{:?}", told(server.health_port(), "name=ends.example.org")))
+    await_cause(
+        &server,
+        "ends.example.org",
+        &web,
+        "removed",
+        "Nobody here knows ends.example.org. Container @ on this host had it until # s ago. \
+         Clients get NXDOMAIN.",
+    )
 }
 
 #[test]

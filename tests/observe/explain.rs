@@ -1,6 +1,7 @@
 //! `/api/v1/explain`: the cause of an answer, in the words that people are told.
 
 use std::net::IpAddr;
+use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -10,7 +11,9 @@ use portolan_testkit::upstream::Reply;
 use serde_json::Value;
 
 use super::http;
+use crate::cli::site::BINARY;
 use crate::cli::site::Site;
+use crate::cli::site::finish;
 use crate::dns::upstream::Upstream;
 
 /// A server with names of a file and of its own, that knows nobody else.
@@ -54,7 +57,63 @@ pub(crate) fn check(port: u16, query: &str, cause: &str, expected: &str) -> anyh
         found == expected,
         "{query}: {found:#?}\nexpected {expected:#?}"
     );
+    check_shown(port, query, &expected.1)
+}
+
+/// Waits until this is told of a name. `# s` stands for any number of seconds.
+pub(crate) fn await_told(
+    port: u16,
+    query: &str,
+    cause: &str,
+    expected: &str,
+) -> anyhow::Result<()> {
+    let mut last = None;
+    let found = wait_for(|| {
+        let (found, sentences) = last.insert(told(port, query)).as_ref().ok()?;
+        (found == cause && timeless(sentences) == expected).then_some(())
+    });
+    found.with_context(|| format!("{query}: {last:#?}\nexpected {cause}: {expected}"))?;
+    check_shown(port, query, expected)
+}
+
+/// Checks that the page and the command both have these sentences.
+pub(crate) fn check_shown(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
+    let expected = timeless(&sentences.replace(" -> ", " What to do: "));
+    let (_, page) = http::get(port, &format!("/explain?{query}"))?;
+    let texts = page
+        .split('<')
+        .filter_map(|part| Some(part.split_once('>')?.1));
+    let mut page: String = texts.collect();
+    for special in ['"', '\'', '<', '>', '&'] {
+        page = page.replace(&format!("&#{};", u32::from(special)), &special.to_string());
+    }
+    let mut command = Command::new(BINARY);
+    command.args(["explain", "--at", &format!("127.0.0.1:{port}")]);
+    for (key, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+        match key {
+            "name" | "type" => command.arg(value),
+            "resolve" => command.arg("--resolve"),
+            _ => command.arg(format!("--{key}={value}")),
+        };
+    }
+    for shown in [page, finish(command, "")?.stdout] {
+        ensure!(
+            timeless(&shown).contains(&expected),
+            "no {expected:?} in {shown}"
+        );
+    }
     Ok(())
+}
+
+/// A text in one line, with `#` for each number of seconds.
+fn timeless(text: &str) -> String {
+    let mut words: Vec<&str> = text.split_whitespace().collect();
+    for at in 1..words.len() {
+        if matches!(words[at], "s" | "s," | "s.") {
+            words[at - 1] = "#";
+        }
+    }
+    words.join(" ")
 }
 
 /// Starts a server with the hosts file.
@@ -215,21 +274,24 @@ fn what_upstreams_have_to_do_with_a_name_is_explained() -> anyhow::Result<()> {
     for name in ["www.example.net", "none.example.net"] {
         site.ports.client().query(name, RecordType::A)?;
     }
-    let (cause, sentences) = told(port, "name=www.example.net")?;
-    let expected =
-        "www.example.net is 203.0.113.5. An upstream said so, and the cache keeps it for ";
-    ensure!(
-        cause == "cached" && sentences.starts_with(expected),
-        "{sentences}"
-    );
-    let remedy = " s more. -> portolan flush www.example.net, if that is old.";
-    ensure!(sentences.ends_with(remedy), "{sentences}");
-    let (cause, sentences) = told(port, "name=none.example.net")?;
-    let expected = "There is no none.example.net. An upstream said so, and the cache keeps it for ";
-    ensure!(
-        cause == "denied" && sentences.starts_with(expected),
-        "{sentences}"
-    );
+    for (name, cause, title) in [
+        (
+            "www.example.net",
+            "cached",
+            "www.example.net is 203.0.113.5.",
+        ),
+        (
+            "none.example.net",
+            "denied",
+            "There is no none.example.net.",
+        ),
+    ] {
+        let expected = format!(
+            "{title} An upstream said so, and the cache keeps it for # s more. -> portolan flush \
+             {name}, if that is old."
+        );
+        await_told(port, &format!("name={name}"), cause, &expected)?;
+    }
     ensure!(upstream.count() == 2, "an explanation sends nothing");
     Ok(())
 }
@@ -268,7 +330,16 @@ fn upstreams_that_fail_are_told_by_what_they_do() -> anyhow::Result<()> {
         last = Some(sentences);
         is_it.then_some(())
     });
-    found.with_context(|| format!("{last:?}"))
+    found.with_context(|| format!("{last:?}"))?;
+    // Their order may change between two looks.
+    for part in [
+        &format!("{gone} refuses"),
+        &format!("{frozen} times out"),
+        ", so clients get SERVFAIL. -> See whether this host reaches them.",
+    ] {
+        check_shown(site.ports.health, "name=www.example.net", part)?;
+    }
+    Ok(())
 }
 
 #[test]

@@ -20,6 +20,17 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
         return Vec::new();
     };
     let mut steps = Vec::new();
+    if gathered.layout.blocks.len() > 1
+        && let Some(asked) = &gathered.facts.block
+    {
+        steps.push(Step {
+            step: "block".to_owned(),
+            result: "passes".to_owned(),
+            text: asked.name.clone(),
+            written: asked.written.clone(),
+            rows: Vec::new(),
+        });
+    }
     let mut stanza = 0;
     // Those behind the one that decides are not asked.
     let mut is_over = false;

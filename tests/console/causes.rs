@@ -1,0 +1,147 @@
+//! Causes that take a fake engine, a cluster or a network of their own. The others are in
+//! `observe::explain` and `docker::explain`.
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::netns::Namespace;
+use portolan_testkit::process::wait_for;
+
+use super::house::Engine;
+use super::lists::told;
+use super::problems::member;
+use crate::cli::site::Site;
+use crate::cli::site::choose_port;
+use crate::dns::upstream::Upstream;
+use crate::observe::explain::await_told;
+use crate::support::needs;
+use crate::support::needs_root;
+
+/// The question of these tests.
+const APP: &str = "name=app.example.org";
+
+#[test]
+fn routers_aliases_and_an_engine_that_is_away_are_told() -> anyhow::Result<()> {
+    let (mut engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+    engine.run_with(
+        "web",
+        &[
+            ("joyride.host.name", "app.example.org"),
+            ("portolan.target", "cdn.example.net"),
+        ],
+    );
+    let lines = format!(
+        "traefik-externals {{\ndirectory routers\nhost_ip 192.0.2.10\nfallthrough\n}}\nforward . {}",
+        upstream.addr()
+    );
+    let file = "http:\n  routers:\n    nas:\n      rule: Host(`nas.example.org`)\n";
+    let site = engine.serve(&lines, &[("routers/nas.yml", file)])?;
+    let port = site.ports.health;
+    await_told(
+        port,
+        "name=nas.example.org",
+        "known",
+        "nas.example.org is 192.0.2.10. Router nas in nas.yml says so.",
+    )?;
+    await_told(
+        port,
+        APP,
+        "alias",
+        "app.example.org is an alias of cdn.example.net. Container web on this host says so. \
+         Upstreams are asked.",
+    )?;
+    engine.0.end();
+    await_told(
+        port,
+        "name=new.example.org",
+        "docker_away",
+        "Nobody here knows new.example.org. Docker has been away for # s, so a new container \
+         would not be seen. Upstreams are asked. -> Start the engine.",
+    )
+}
+
+#[test]
+fn a_name_that_lingers_is_told() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let site = start(&engine, "host_ip 192.0.2.10\nlinger 10m")?;
+    engine.run("web", "app.example.org");
+    site.ports
+        .await_address("app.example.org", [192, 0, 2, 10])?;
+    engine.0.control().stop(&Engine::id("web"));
+    await_told(
+        site.ports.health,
+        APP,
+        "lingers",
+        "app.example.org is 192.0.2.10 for # s more. Container web on this host has stopped.",
+    )
+}
+
+#[test]
+fn names_of_another_member_are_told_with_it_also_when_it_is_away() -> anyhow::Result<()> {
+    let (here, there) = (Engine::start()?, Engine::start()?);
+    here.run("web", "app.example.org");
+    there.run("app", "app.example.org,wiki.example.org");
+    let ports = [choose_port(), choose_port()];
+    let site = here.serve_with(&member("nas", ports[0], ports[1]), "", &[])?;
+    let attic = member("attic", ports[1], ports[0]);
+    let attic = start(&there, &format!("host_ip 192.0.2.11\n{attic}"))?;
+    await_told(
+        site.ports.health,
+        APP,
+        "known",
+        "app.example.org is 192.0.2.10 and 192.0.2.11. Container web on this host and container \
+         app on attic say so.",
+    )?;
+    // It says no good-bye, so it takes some probes to notice.
+    drop(attic);
+    let is_gone = || (told(&site, "status").ok()?["names"] == 1).then_some(());
+    (0..6)
+        .find_map(|_| wait_for(is_gone))
+        .context("its names stay")?;
+    await_told(
+        site.ports.health,
+        "name=wiki.example.org",
+        "member_away",
+        "Nobody here knows wiki.example.org. Container app on attic had it until # s ago, and \
+         attic is away. Clients get no answer. -> See whether attic runs.",
+    )
+}
+
+#[test]
+fn a_host_without_an_address_is_told() -> anyhow::Result<()> {
+    if !needs_root() || !needs(&["ip"]) {
+        return Ok(());
+    }
+    let engine = Engine::start()?;
+    engine.run("web", "app.example.org");
+    let network = Namespace::new()?;
+    network.run(&["ip", "link", "set", "lo", "up"], "")?;
+    network.enter(|| {
+        let site = start(&engine, "host_ip 0.0.0.0")?;
+        await_told(
+            site.ports.health,
+            APP,
+            "no_address",
+            "Nobody here knows app.example.org. Container web has it, and this host has no \
+             address to give. Clients get no answer. -> Set HOSTIP.",
+        )
+    })
+}
+
+#[test]
+fn of_several_blocks_the_one_that_is_asked_is_the_first_step() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let site = engine.serve("}\nexample.org:@dns {\nbind 127.0.0.1\nwhoami", &[])?;
+    let step = &told(&site, &format!("explain?{APP}"))?["steps"][0];
+    let found = ["step", "text", "written"].map(|field| &step[field]);
+    ensure!(found == ["block", "example.org", "Corefile:11"], "{step}");
+    Ok(())
+}
+
+/// Starts a server with nothing but these properties of `docker-cluster`.
+fn start(engine: &Engine, properties: &str) -> anyhow::Result<Site> {
+    let socket = engine.0.property();
+    Site::start(&format!(
+        ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n\
+         docker-cluster {{\n{socket}\n{properties}\n}}\n}}\n"
+    ))
+}
