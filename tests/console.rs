@@ -13,6 +13,7 @@ mod readers;
 mod records;
 mod schema;
 mod size;
+mod zones;
 
 use std::time::Duration;
 

@@ -28,6 +28,10 @@ pub struct Facts {
     pub owners: Vec<Owner>,
     /// Who says something else that is not heard, and which directive comes before.
     pub covered: Option<(Owner, String)>,
+    /// The zone that answers, if one does.
+    pub zone: Option<ZoneFacts>,
+    /// Who says something that the zone does not take.
+    pub hidden_by_zone: Option<Owner>,
     /// The wildcard that the name is answered by.
     pub wildcard: Option<String>,
     /// For how long the only owner is still heard, which has stopped.
@@ -59,6 +63,34 @@ pub struct Told {
     pub name: String,
     /// File and line.
     pub written: Option<String>,
+}
+
+/// A zone, and how it stands to a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ZoneFacts {
+    /// Its name.
+    pub apex: String,
+    /// The directive that it is of.
+    pub directive: Told,
+    /// How it stands to the name.
+    pub state: ZoneState,
+    /// How many records it has.
+    pub records: usize,
+}
+
+/// How a zone stands to a name in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ZoneState {
+    /// It answers, and takes names of other directives.
+    Open,
+    /// It was signed elsewhere, and takes no other names.
+    Signed,
+    /// Other servers have the name, from this zone cut on.
+    Delegated(String),
+    /// It was never read or transferred.
+    NotLoaded,
+    /// No primary has confirmed it for too long.
+    Expired,
 }
 
 /// What a client gets.
@@ -173,6 +205,40 @@ impl Told {
         match &self.written {
             Some(written) => format!("{} ({written})", self.name),
             None => self.name.clone(),
+        }
+    }
+}
+
+// === impl ZoneFacts ===
+
+impl ZoneFacts {
+    /// The zone within a sentence.
+    pub(crate) fn phrase(&self) -> String {
+        Told {
+            name: format!("the zone {}", self.apex),
+            ..self.directive.clone()
+        }
+        .phrase()
+    }
+
+    /// What to do if it is not there.
+    pub(crate) fn remedy(&self) -> &'static str {
+        match &*self.directive.name {
+            "secondary" => "See whether its primary runs, and lets this host transfer it.",
+            _ => "The log says what is wrong with its file.",
+        }
+    }
+}
+
+// === impl ZoneState ===
+
+impl ZoneState {
+    /// What is wrong with a zone that is not there.
+    pub fn fault(&self) -> Option<&'static str> {
+        match self {
+            Self::NotLoaded => Some("is not loaded"),
+            Self::Expired => Some("has expired"),
+            Self::Open | Self::Signed | Self::Delegated(_) => None,
         }
     }
 }

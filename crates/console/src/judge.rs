@@ -1,5 +1,7 @@
 //! The cause of an answer, and its sentences.
 
+mod zone;
+
 use crate::Facts;
 use crate::Gone;
 use crate::Heard;
@@ -33,6 +35,7 @@ pub struct Finding {
 pub fn judge(facts: &Facts) -> (Finding, Vec<Near>) {
     let found = facts
         .before_names()
+        .or_else(|| facts.in_zone())
         .or_else(|| facts.known())
         .or_else(|| facts.almost_known())
         .unwrap_or_else(|| facts.unknown());
@@ -80,7 +83,7 @@ impl Facts {
         }
         // Directives that answer by themselves need no name in a table.
         let decider = self.decider.as_ref()?;
-        if is_table(&decider.name) || is_last(&decider.name) {
+        if self.zone.is_some() || is_table(&decider.name) || is_last(&decider.name) {
             return None;
         }
         let text = format!("{} says so.", decider.phrase());
@@ -357,7 +360,7 @@ impl Facts {
             }
         }
         near.truncate(MAX_NEAR);
-        if self.known == Known::Nothing {
+        if self.known == Known::Nothing && !matches!(cause, "zone" | "hidden_by_zone") {
             // The first slip is the cause, if that is a slip.
             let is_cause = |(_, is_slip): &&(String, bool)| cause == "misspelled" && *is_slip;
             let told = self.close.iter().position(|close| is_cause(&close));

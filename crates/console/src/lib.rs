@@ -35,6 +35,8 @@ pub use facts::Suspect;
 pub use facts::Suspicion;
 pub use facts::Told;
 pub use facts::Upstream;
+pub use facts::ZoneFacts;
+pub use facts::ZoneState;
 pub use judge::Finding;
 pub use judge::judge;
 pub use list::List;

@@ -158,11 +158,11 @@ pub struct UpstreamItem {
 /// Where names come from: an engine, a file, the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SourceItem {
-    /// `docker`, `hosts`, `traefik` or `config`.
+    /// `docker`, `hosts`, `traefik`, `config` or `zone`.
     pub kind: String,
-    /// URL of the engine, or path of the file.
+    /// URL of the engine, path of the file, or name of the zone.
     pub name: String,
-    /// `connected` or `away` for an engine, `read` for a file.
+    /// `connected` or `away` for an engine, `read` for a file, `read` or `away` for a zone.
     pub state: String,
     /// How many names it has.
     pub names: usize,

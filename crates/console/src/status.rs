@@ -5,6 +5,8 @@ mod problems;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::ZoneFacts;
+
 /// Whether all is well, and the figures that go with it. It is flat and has short texts, for
 /// widgets of other pages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -131,6 +133,8 @@ pub struct Health {
     pub cut_off: Option<(String, String)>,
     /// Upstreams that have sent questions back lately.
     pub loops: Vec<String>,
+    /// The zones.
+    pub zones: Vec<ZoneFacts>,
 }
 
 /// A member that is away.
@@ -163,7 +167,7 @@ impl Health {
                 "The server starts.".to_owned(),
                 "Not all sources have told their names yet.".to_owned(),
             ),
-            None if self.names == 0 && (self.has_docker || self.upstreams.is_empty()) => (
+            None if self.lacks_names() => (
                 "No names yet.".to_owned(),
                 "Give a container the label joyride.host.name.".to_owned(),
             ),
@@ -177,6 +181,11 @@ impl Health {
             problems,
             ..Status::default()
         }
+    }
+
+    /// Whether there are no names, and the server is not just a forwarder.
+    fn lacks_names(&self) -> bool {
+        self.names == 0 && self.zones.is_empty() && (self.has_docker || self.upstreams.is_empty())
     }
 
     /// What there is when all is well.
@@ -201,7 +210,12 @@ impl Health {
             2 => " Both upstreams answer.",
             _ => " All upstreams answer.",
         };
-        format!("{}{places}.{upstreams}", count(self.names, "name"))
+        let (names, zones) = (count(self.names, "name"), count(self.zones.len(), "zone"));
+        match (self.names, self.zones.len()) {
+            (_, 0) => format!("{names}{places}.{upstreams}"),
+            (0, _) => format!("{zones}.{upstreams}"),
+            _ => format!("{names}{places}, and {zones}.{upstreams}"),
+        }
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::source::{Engine, Shown, Tellers};
 use crate::translate;
 use crate::turnover::now;
+use crate::zones_at_work::{ZoneAtWork, ZonesAtWork};
 
 /// The configuration in effect. Clones are the same.
 #[derive(Clone, Default)]
@@ -54,7 +55,11 @@ pub(crate) struct BlockAtWork {
     /// Its directives that queries meet, in order, and where each is written.
     pub(crate) stages: Vec<(&'static str, String)>,
     /// Its layers, in the order in which they are asked.
-    pub(crate) layers: Vec<(LayerId, &'static str)>,
+    pub(crate) layers: Vec<LocalLayer>,
+    /// Its zones.
+    pub(crate) zones: ZonesAtWork,
+    /// Directive, apex and place of the zones that the configuration names.
+    zone_places: Vec<(&'static str, Name, String)>,
     /// Its upstreams.
     pub(crate) resolver: Option<Resolver>,
     /// Which questions have to be signed, and within which zones.
@@ -174,6 +179,7 @@ impl BlockAtWork {
     pub(crate) fn new(
         block: &ServerBlock,
         layers: &[LocalLayer],
+        zones: ZonesAtWork,
         resolver: Option<Resolver>,
         at_work: Vec<Arc<Block>>,
     ) -> Self {
@@ -190,10 +196,9 @@ impl BlockAtWork {
             stages: stages
                 .map(|stage| (stage.name, written(&stage.position)))
                 .collect(),
-            layers: layers
-                .iter()
-                .map(|layer| (layer.layer, layer.plugin))
-                .collect(),
+            layers: layers.to_vec(),
+            zones,
+            zone_places: zone_places(block),
             address: address.map(ToString::to_string),
             signed: block.tsig.as_ref().map(|tsig| {
                 let types = match tsig.require_opcode.has(&Opcode::QUERY) {
@@ -214,7 +219,7 @@ impl BlockAtWork {
 
     /// Whether a layer is one of its own.
     pub(crate) fn has(&self, layer: LayerId) -> bool {
-        self.layers.iter().any(|(it, _)| *it == layer)
+        self.layers.iter().any(|it| it.layer == layer)
     }
 
     /// Where a `forward` directive is written, by its number.
@@ -223,11 +228,45 @@ impl BlockAtWork {
         stanzas.map(|(_, written)| written.clone()).nth(number)
     }
 
+    /// Where the directive of a zone is written.
+    pub(crate) fn zone_place(&self, zone: &ZoneAtWork) -> Option<String> {
+        let mut places = self.zone_places.iter();
+        match places.find(|(plugin, apex, _)| *plugin == zone.plugin && *apex == zone.apex) {
+            Some((.., written)) => Some(written.clone()),
+            None => self.place(zone.plugin),
+        }
+    }
+
     /// Where a directive is written, the first of several.
     pub(crate) fn place(&self, directive: &str) -> Option<String> {
         let found = self.stages.iter().find(|(name, _)| *name == directive);
         found.map(|(_, written)| written.clone())
     }
+}
+
+/// Directive, apex and place of the zones that a block names.
+fn zone_places(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
+    let files = block
+        .file
+        .iter()
+        .map(|it| ("file", &it.zones, &it.position));
+    let copies = block
+        .secondary
+        .iter()
+        .map(|it| ("secondary", &it.zones, &it.position));
+    let made = block
+        .zone
+        .iter()
+        .map(|it| ("zone", &it.zones, &it.position));
+    let mut places = Vec::new();
+    for (plugin, zones, position) in files.chain(copies).chain(made) {
+        places.extend(
+            zones
+                .iter()
+                .map(|apex| (plugin, apex.clone(), written(position))),
+        );
+    }
+    places
 }
 
 /// A place in the configuration as people say it: the name of the file, and the line.

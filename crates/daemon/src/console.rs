@@ -10,6 +10,7 @@ mod events;
 mod explain;
 mod facts;
 mod health;
+mod hidden;
 mod members;
 mod owner;
 mod pages;
@@ -23,6 +24,7 @@ mod steps;
 mod traffic;
 mod upstreams;
 mod witnesses;
+mod zones;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

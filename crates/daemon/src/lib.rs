@@ -45,6 +45,7 @@ mod turnover;
 mod url;
 mod version;
 mod yielding;
+mod zones_at_work;
 
 use std::process::ExitCode;
 

@@ -29,6 +29,8 @@ use portolan_tsig::Keys;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::zones_at_work::ZonesAtWork;
+
 pub(crate) use self::transfer::TransferParts;
 pub(crate) use self::tsig::keys;
 pub(crate) use self::zones::{LocalNames, ZoneOrigins, check as check_zones};
@@ -44,6 +46,8 @@ pub(crate) struct Pipeline {
     pub(crate) first: Vec<Arc<dyn Stage>>,
     /// What answers behind `hosts`.
     pub(crate) zones: Vec<Arc<dyn Stage>>,
+    /// Its zones, for people.
+    pub(crate) shown_zones: ZonesAtWork,
     /// What answers behind the upstreams.
     pub(crate) last: Vec<Arc<dyn Stage>>,
     /// What sees the response last.
@@ -120,6 +124,10 @@ impl Pipeline {
             guards: guards.into_iter().flatten().collect(),
             first: first.concat(),
             notified: zones.as_ref().and_then(|zones| zones.notified.clone()),
+            shown_zones: zones
+                .as_ref()
+                .map(|zones| zones.shown.clone())
+                .unwrap_or_default(),
             zones: zones.into_iter().map(|zones| zones.stage).collect(),
             last: last.concat(),
             finishers: finishers.into_iter().flatten().collect(),

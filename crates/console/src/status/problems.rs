@@ -19,6 +19,7 @@ impl Health {
     /// What is not as it should be, worst first.
     pub(super) fn problems(&self) -> Vec<Problem> {
         let mut problems = self.critical();
+        problems.extend(self.missing_zones());
         problems.extend(self.failed_answers());
         problems.extend(self.warnings());
         problems.extend(self.bad_input());
@@ -91,6 +92,27 @@ impl Health {
             problems.push(critical("alone", title, text, remedy));
         }
         problems
+    }
+
+    /// Zones that should be served and are not.
+    fn missing_zones(&self) -> Option<Problem> {
+        let mut missing = self
+            .zones
+            .iter()
+            .filter_map(|zone| Some((zone, zone.state.fault()?)));
+        let (zone, fault) = missing.next()?;
+        let title = format!("The zone {} {fault}.", zone.apex);
+        let text = match missing.count() {
+            0 => "Its names get SERVFAIL.".to_owned(),
+            more => format!("Its names get SERVFAIL, and so do those of {more} more."),
+        };
+        Some(Problem::new(
+            "zone_missing",
+            "critical",
+            title,
+            text,
+            zone.remedy().to_owned(),
+        ))
     }
 
     /// Answers that have failed within the last minute.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_console::{
-    Facts, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream,
+    Facts, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream, ZoneFacts,
 };
 use portolan_docker::{Reason, Witness};
 use portolan_proto::{Name, Rcode, Rtype};
@@ -16,7 +16,7 @@ use super::records::shown;
 use super::search::around;
 use super::upstreams::failure;
 use super::witnesses::Witnesses;
-use super::{Shared, plain, since};
+use super::{Shared, hidden, plain, since, zones};
 use crate::at_work::{BlockAtWork, Layout};
 
 /// What was gathered about a question.
@@ -42,6 +42,8 @@ pub(super) struct Held {
     pub(super) row: Explanation,
     /// Who says so.
     pub(super) owner: Owner,
+    /// Why the block does not answer with it.
+    pub(super) reason: Option<&'static str>,
 }
 
 /// What is looked at for one question.
@@ -76,7 +78,7 @@ impl Gathered {
     ) -> Self {
         let layout = Arc::clone(&shared.at_work.load());
         let block = trace.block.as_ref().and_then(|block| layout.block(block));
-        let mut rows = held(shared, trace, &host).await;
+        let mut rows = held(shared, trace, block, &host).await;
         let decider = trace.local.decider;
         let answering = rows.iter().find(|held| Some(held.row.layer) == decider);
         let name = answering.map_or(&trace.asked, |held| &held.name);
@@ -95,6 +97,9 @@ impl Gathered {
             host: &host,
         };
         let mut facts = gathering.facts();
+        if let Some(zone) = block.and_then(|block| zones::answering(block, trace)) {
+            gathering.in_zone(zone, &mut facts);
+        }
         let (_, figures) = shared.builder.census().await;
         if facts.known == Known::Nothing
             && trace.block.is_some()
@@ -186,6 +191,45 @@ impl Gathering<'_> {
             forward: self.block.and_then(|block| block.stanza(stanza)),
             ..Facts::default()
         }
+    }
+
+    /// Corrects the facts where a zone answers. It has merged the rows of all layers, so the
+    /// answer tells whose are heard.
+    fn in_zone(&self, zone: ZoneFacts, facts: &mut Facts) {
+        let answers = self.trace.answers();
+        let rows = self.rows.iter().filter(|held| {
+            self.block.is_some_and(|block| block.has(held.row.layer))
+                && held.row.hidden.is_none()
+                && self.is_asked_for(&held.row)
+        });
+        let is_answered = |held: &&Held| {
+            let (_, value) = shown(&held.row.rdata);
+            let mut own = answers.iter().filter(|it| it.owner == answers[0].owner);
+            held.reason.is_none()
+                && own.any(|it| it.value.trim_end_matches('.') == value.trim_end_matches('.'))
+        };
+        let heard: Vec<&Held> = rows.clone().filter(is_answered).collect();
+        let mut hidden = rows.filter(|held| held.reason.is_some());
+        let aliases = answers.iter().filter(|record| record.rtype == Rtype::CNAME);
+        facts.aliases = aliases
+            .map(|it| it.value.trim_end_matches('.').to_owned())
+            .collect();
+        facts.zone = Some(zone);
+        let Some(first) = heard.first() else {
+            let hidden = hidden.find(|held| held.reason != Some("earlier_stage"));
+            facts.hidden_by_zone = hidden.map(|held| held.owner.clone());
+            return;
+        };
+        facts.known = Known::Records;
+        facts.suspects.clear();
+        for held in &heard {
+            if !facts.owners.contains(&held.owner) {
+                facts.owners.push(held.owner.clone());
+            }
+        }
+        let before = self.layout.plugin(first.row.layer).to_owned();
+        facts.covered = hidden.next().map(|held| (held.owner.clone(), before));
+        facts.wildcard = (first.name != self.trace.asked).then(|| plain(&first.name));
     }
 
     /// What the client gets.
@@ -355,16 +399,23 @@ impl Gathering<'_> {
 }
 
 /// What the table has of the name that is asked about, or of the wildcard that answers.
-async fn held(shared: &Shared, trace: &Trace, host: &str) -> Vec<Held> {
+async fn held(
+    shared: &Shared,
+    trace: &Trace,
+    block: Option<&BlockAtWork>,
+    host: &str,
+) -> Vec<Held> {
     let all = async |name: &Name| -> Vec<Held> {
         let rows = shared.builder.explain(name.clone()).await;
-        let rows = rows.unwrap_or_default().into_iter();
-        rows.map(|row| Held {
-            name: name.clone(),
-            owner: owner(&row.source, host),
-            row,
-        })
-        .collect()
+        let rows = rows.unwrap_or_default();
+        rows.iter()
+            .map(|row| Held {
+                name: name.clone(),
+                owner: owner(&row.source, host),
+                reason: block.and_then(|block| hidden::in_block(block, name, row, &rows)),
+                row: row.clone(),
+            })
+            .collect()
     };
     let mut rows = all(&trace.asked).await;
     let decider = trace.local.decider;

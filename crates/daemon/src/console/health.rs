@@ -10,7 +10,7 @@ use super::series::series;
 use super::sources::BAD_LINES;
 use super::traffic::Traffic;
 use super::upstreams::{failure, upstreams};
-use super::{Console, since, stamp};
+use super::{Console, since, stamp, zones};
 use crate::version;
 
 // === impl Console ===
@@ -74,6 +74,7 @@ impl Console {
                 .collect(),
             bad_labels: sum(bad_labels),
             has_docker,
+            zones: zones::all(&layout),
             members_away: self.absent(&members),
             name_clashes: clashes(&members),
             ..shared.traffic.health(&minute)

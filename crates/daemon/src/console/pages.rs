@@ -15,12 +15,12 @@ use super::owner::owner;
 use super::parameters::Fault;
 use super::traffic::SPAN;
 use super::upstreams::answers;
-use super::{Console, is_host, parameters, plain, since};
+use super::{Console, is_host, parameters, plain, since, zones};
 
 /// How many changes are drawn.
 const PORTS: usize = 64;
 
-/// How many files have a line of their own.
+/// How many files and zones have a line of their own.
 const MAX_PLACES: usize = 12;
 
 // === impl Console ===
@@ -106,7 +106,18 @@ impl Console {
             }
         }
         others.sort_unstable();
-        others.truncate(MAX_PLACES);
+        let layout = self.0.at_work.load();
+        others.extend(zones::all(&layout).iter().map(|zone| {
+            let told = zone
+                .state
+                .fault()
+                .map_or_else(|| format!("{} records", zone.records), str::to_owned);
+            (format!("zone {}", zone.apex), told)
+        }));
+        if others.len() > MAX_PLACES {
+            let more = others.split_off(MAX_PLACES - 1).len();
+            others.push((format!("and {more} more"), String::new()));
+        }
         let mut members: BTreeMap<String, String> = BTreeMap::new();
         for member in self.0.clusters.members() {
             let told = match &*member.state {
@@ -119,7 +130,6 @@ impl Console {
             };
             members.insert(member.name, told);
         }
-        let layout = self.0.at_work.load();
         let away = layout.engines().find_map(|engine| *engine.away.borrow());
         let own = (here > 0).then(|| {
             let known = match away {

@@ -4,13 +4,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_console::{Filter, List, Owner, Records, Row};
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Explanation, Reason, Survey};
+use portolan_table::{Explanation, Survey};
 use portolan_telemetry::admin::{Request, Response};
 
 use super::owner::owner;
 use super::routes::json;
 use super::search::Search;
-use super::{Console, parameters};
+use super::{Console, hidden, parameters};
 use crate::at_work::Layout;
 
 // === impl Console ===
@@ -72,9 +72,10 @@ fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<R
         if let Some(state) = &filter.state
             && taken.contains(&true)
         {
-            let all = rows.explain();
+            let (name, all) = (name(), rows.explain());
             for (is_taken, row) in taken.iter_mut().zip(&all) {
-                *is_taken &= in_layer(row).is_some() == (state == "hidden");
+                *is_taken &=
+                    hidden::everywhere(layout, &name, row, &all).is_some() == (state == "hidden");
             }
         }
         let count = taken.iter().filter(|is_taken| **is_taken).count();
@@ -82,7 +83,7 @@ fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<R
             let (name, all) = (name(), rows.explain());
             let wanted = all.iter().zip(&taken).filter(|(_, is_taken)| **is_taken);
             let wanted = wanted.map(|(row, _)| {
-                let reason = in_layer(row);
+                let reason = hidden::everywhere(layout, &name, row, &all);
                 let owner = owner(&row.source, host);
                 row_of(&name, row, layout.plugin(row.layer), reason, owner)
             });
@@ -90,17 +91,6 @@ fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<R
         });
     });
     records.finish()
-}
-
-/// Why a row is hidden by others of its own layer.
-pub(super) fn in_layer(row: &Explanation) -> Option<&'static str> {
-    row.hidden.map(|reason| match reason {
-        Reason::CnameBesideOtherData => "beside_other_data",
-        Reason::SeveralCnames => "several_aliases",
-        Reason::RrsetFull => "too_many",
-        // What else there may be is about containers that do not run.
-        _ => "down",
-    })
 }
 
 /// One row of the table, as people are told.

@@ -8,7 +8,7 @@ use portolan_console::{List, SourceItem};
 use portolan_table::{Census, Origin};
 
 use super::parameters::Fault;
-use super::{Console, parameters, stamp};
+use super::{Console, parameters, stamp, zones};
 
 /// The kind of a source and its name, which say which one it is.
 type Key = (&'static str, Arc<str>);
@@ -20,7 +20,10 @@ impl Console {
     pub(super) async fn sources(&self, query: &str) -> Result<List<SourceItem>, Fault> {
         let part = parameters::part(query)?;
         let (census, _) = self.0.builder.census().await;
-        let items = self.all_sources(&census);
+        let mut items = self.all_sources(&census);
+        let layout = Arc::clone(&self.0.at_work.load());
+        let zones = tokio::task::spawn_blocking(move || zones::sources(&layout));
+        items.extend(zones.await.unwrap_or_default());
         let list = List::part(items, &part, |source| {
             format!("{} {}", source.kind, source.name)
         });

@@ -6,9 +6,10 @@ use portolan_server::{Trace, Word};
 use portolan_table::LayerId;
 
 use super::facts::{Gathered, Held};
-use super::records::{in_layer, row_of, shown};
+use super::records::{row_of, shown};
 use super::upstreams::answers;
 use crate::at_work::BlockAtWork;
+use crate::zones_at_work::has_zones;
 
 /// What a directive says: the result, and what there is to say about it.
 type Said = (&'static str, String);
@@ -39,6 +40,7 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
             "hosts" | "docker-cluster" | "traefik-externals" => {
                 local(gathered, trace, block, name, is_over)
             }
+            _ if has_zones(name) => zone(gathered, trace, written, is_over),
             "cache" => cache(trace, is_over),
             "forward" => {
                 stanza += 1;
@@ -87,11 +89,27 @@ fn heard(trace: &Trace, name: &str) -> Option<Said> {
     })
 }
 
+/// What the directive with zones says that is written at a place.
+fn zone(gathered: &Gathered, trace: &Trace, written: &str, is_over: bool) -> Said {
+    let zone = gathered.facts.zone.as_ref();
+    match zone.filter(|zone| zone.directive.written.as_deref() == Some(written)) {
+        Some(zone) => match zone.state.fault() {
+            Some(fault) => ("decides", format!("zone {} {fault}", zone.apex)),
+            None => (
+                "answers",
+                format!("zone {}, {} records", zone.apex, zone.records),
+            ),
+        },
+        None if is_over || !trace.notes.iter().any(|note| has_zones(note.plugin)) => not_reached(),
+        None => ("passes", "not in its zones".to_owned()),
+    }
+}
+
 /// The layers of a block that a directive has.
 fn layers<'b>(block: &'b BlockAtWork, name: &str) -> impl Iterator<Item = LayerId> + use<'b> {
     let name = name.to_owned();
-    let layers = block.layers.iter().filter(move |(_, it)| *it == name);
-    layers.map(|(layer, _)| *layer)
+    let layers = block.layers.iter().filter(move |it| it.plugin == name);
+    layers.map(|it| it.layer)
 }
 
 /// What a directive says that has names.
@@ -118,7 +136,19 @@ fn local(
     };
     let has = words.iter().any(|word| word.has);
     let decides = trace.local.decider.is_some_and(|it| mine.contains(&it));
+    let is_in_zone = gathered.facts.zone.is_some();
+    let is_heard =
+        |held: &Held| mine.contains(&held.row.layer) && gathered.facts.owners.contains(&held.owner);
+    let is_hidden = |held: &Held| mine.contains(&held.row.layer) && held.reason.is_some();
     match (has, decides && trace.plugin == name) {
+        _ if is_in_zone && gathered.rows.iter().any(is_heard) => (
+            "passes",
+            format!("gives the zone {}", answer(gathered, &mine)),
+        ),
+        _ if is_in_zone && gathered.rows.iter().any(is_hidden) => {
+            ("not_reached", "has it, and is not heard".to_owned())
+        }
+        _ if is_in_zone => ("passes", format!("{count}, nothing for this answer")),
         _ if is_over && has => ("not_reached", "has it, and is not heard".to_owned()),
         _ if is_over => not_reached(),
         (_, true) if trace.local.end.is_some() => ("answers", answer(gathered, &mine)),
@@ -194,8 +224,10 @@ fn rows(gathered: &Gathered, trace: &Trace, block: &BlockAtWork, name: &str) -> 
         .iter()
         .filter(|it| mine.contains(&it.row.layer));
     let shown = |held: &Held| {
-        let is_heard = trace.local.decider == Some(held.row.layer);
-        let reason = in_layer(&held.row).or_else(|| (!is_heard).then_some("earlier_stage"));
+        let is_heard = gathered.facts.zone.is_some() || trace.local.decider == Some(held.row.layer);
+        let reason = held
+            .reason
+            .or_else(|| (!is_heard).then_some("earlier_stage"));
         row_of(&held.name, &held.row, name, reason, held.owner.clone())
     };
     rows.map(shown).collect()

@@ -185,7 +185,7 @@ impl<'a> Build<'a> {
                 );
             }
         }
-        let shown = BlockAtWork::new(block, &local.layers, resolver, shown);
+        let shown = BlockAtWork::new(block, &local.layers, pipeline.shown_zones, resolver, shown);
         self.next.blocks.push(shown);
         Ok(())
     }

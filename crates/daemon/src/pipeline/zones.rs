@@ -36,6 +36,7 @@ use self::names::Names;
 use self::numbers::AllNumbers;
 use crate::builder::BuilderHandle;
 use crate::readiness::Holder;
+use crate::zones_at_work::ZonesAtWork;
 
 pub(crate) use self::files::check;
 
@@ -95,6 +96,8 @@ enum Numbering {
 pub(super) struct BlockZones {
     /// The zones, for whoever reads them.
     pub(super) served: ServedZones,
+    /// The same for people.
+    pub(super) shown: ZonesAtWork,
     /// What answers queries from them.
     pub(super) stage: Arc<dyn Stage>,
     /// What hears that one has changed elsewhere.
@@ -150,6 +153,13 @@ impl ZoneOrigins {
         let fallthrough = given.iter().flat_map(|given| given.fallthrough.clone());
         let fallthrough = fallthrough.collect();
         let served = ServedZones::default();
+        let shown = ZonesAtWork {
+            served: served.clone(),
+            given: given
+                .iter()
+                .map(|it| (it.plugin, it.zones.clone()))
+                .collect(),
+        };
         let layers = local.layers.to_vec();
         let names = Names::new(Arc::clone(&self.table), layers, made::aliases(block));
         let keys = block.keys.iter().map(|key| format!("{:?}", key.value));
@@ -168,6 +178,7 @@ impl ZoneOrigins {
         let stage = Arc::new(ZoneStage::new(plugin, served.clone(), fallthrough));
         Ok(Some(BlockZones {
             served,
+            shown,
             stage,
             notified,
         }))

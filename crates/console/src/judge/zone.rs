@@ -1,0 +1,93 @@
+//! The causes of answers from zones.
+
+use super::Finding;
+use super::kind;
+use crate::Facts;
+use crate::Heard;
+use crate::Known;
+use crate::Owner;
+use crate::ZoneFacts;
+use crate::ZoneState;
+use crate::phrase::capital;
+
+// === impl Facts ===
+
+impl Facts {
+    /// What the zone says that answers. None if no zone does, or if it has the records from a
+    /// source of names: then that is the cause.
+    pub(super) fn in_zone(&self) -> Option<Finding> {
+        let zone = self.zone.as_ref()?;
+        let (subject, effect) = (capital(&zone.phrase()), self.effect());
+        if let Some(fault) = zone.state.fault() {
+            let text = format!("{subject} {fault}. {effect}");
+            return Some(Finding::new("zone_missing", self.answer_title(), text).or(zone.remedy()));
+        }
+        if let Some(owner) = &self.hidden_by_zone {
+            return Some(self.hidden(zone, owner));
+        }
+        if let Some(cut) = self.cut(zone) {
+            let effect = match &self.heard {
+                Heard::Response { code, values } if code == "NOERROR" && values.is_empty() => {
+                    "Clients are referred to them."
+                }
+                _ => &effect,
+            };
+            let text = format!("{subject} hands {cut} to other servers. {effect}");
+            return Some(Finding::new("delegated", self.zone_title(zone), text));
+        }
+        if self.known != Known::Nothing {
+            return None;
+        }
+        if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
+            let text = format!("{subject} does not have it. {effect}");
+            let denied = Finding::new("not_in_zone", self.answer_title(), text);
+            return self.almost_known().or(Some(denied));
+        }
+        let text = match self.aliases.is_empty() {
+            true => format!("{subject} says so."),
+            false => format!("{subject} says so. {effect}"),
+        };
+        Some(Finding::new("zone", self.zone_title(zone), text))
+    }
+
+    /// Why a zone does not take what somebody says.
+    fn hidden(&self, zone: &ZoneFacts, owner: &Owner) -> Finding {
+        let (why, remedy) = match &zone.state {
+            ZoneState::Delegated(cut) => (
+                format!("hands {cut} to other servers"),
+                format!("Choose a name outside of {cut}."),
+            ),
+            ZoneState::Signed => (
+                "was signed elsewhere".to_owned(),
+                "Add the name where the zone is signed.".to_owned(),
+            ),
+            _ => (
+                "has records of its own for the name".to_owned(),
+                format!(
+                    "Remove them if the {} is meant, or choose another name.",
+                    kind(owner)
+                ),
+            ),
+        };
+        let (owner, place) = (capital(&owner.phrase()), zone.phrase());
+        let text = format!("{owner} is not heard, because {place} {why}.");
+        Finding::new("hidden_by_zone", self.zone_title(zone), text).or(remedy)
+    }
+
+    /// The zone cut that the question is behind. Its DS records are not (RFC 4035 §3.1.4.1).
+    fn cut<'z>(&self, zone: &'z ZoneFacts) -> Option<&'z str> {
+        match &zone.state {
+            ZoneState::Delegated(cut) if self.rtype != "DS" || *cut != self.name => Some(cut),
+            _ => None,
+        }
+    }
+
+    /// What a zone answers, as a title.
+    fn zone_title(&self, zone: &ZoneFacts) -> String {
+        match self.aliases.first() {
+            _ if self.cut(zone).is_some() => format!("{} is delegated.", self.name),
+            Some(alias) => format!("{} is an alias of {alias}.", self.name),
+            None => self.answer_title(),
+        }
+    }
+}

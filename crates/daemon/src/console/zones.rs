@@ -1,0 +1,89 @@
+//! The zones that are served, and what they make of a name.
+
+use portolan_console::{SourceItem, Told, ZoneFacts, ZoneState};
+use portolan_proto::{Name, Rtype};
+use portolan_server::{Trace, Word};
+use portolan_zone::Absence;
+
+use super::plain;
+use crate::at_work::{BlockAtWork, Layout};
+use crate::zones_at_work::{ZoneAtWork, has_zones};
+
+/// All zones. One that several blocks have is listed for each.
+pub(super) fn all(layout: &Layout) -> Vec<ZoneFacts> {
+    let mut all = Vec::new();
+    for block in &layout.blocks {
+        all.extend(
+            block
+                .zones
+                .all()
+                .iter()
+                .map(|zone| facts(block, zone, &zone.apex)),
+        );
+    }
+    all
+}
+
+/// The zones as sources of names. This goes through all their records.
+pub(super) fn sources(layout: &Layout) -> Vec<SourceItem> {
+    let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
+    let items = zones.map(|zone| {
+        let problem = state_at(&zone, &zone.apex).fault();
+        let mut last = None;
+        let sets = zone.content.iter().flat_map(|content| content.rrsets());
+        let names = sets.filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
+        SourceItem {
+            kind: "zone".to_owned(),
+            name: zone.apex.to_string(),
+            state: if problem.is_some() { "away" } else { "read" }.to_owned(),
+            names: names.count(),
+            since: None,
+            problem: problem.map(str::to_owned),
+        }
+    });
+    let mut items: Vec<SourceItem> = items.collect();
+    items.sort_unstable();
+    items.dedup_by(|later, first| later.name == first.name);
+    items
+}
+
+/// The zone that answers a question, if one does.
+pub(super) fn answering(block: &BlockAtWork, trace: &Trace) -> Option<ZoneFacts> {
+    let note = trace.notes.iter().find(|note| has_zones(note.plugin))?;
+    let answers = matches!(note.word, Word::Decides | Word::Leads(_)) || has_zones(trace.plugin);
+    let zone = block.zones.around(&trace.asked).filter(|_| answers)?;
+    Some(facts(block, &zone, &trace.asked))
+}
+
+/// How a zone stands to a name in it.
+pub(super) fn state_at(zone: &ZoneAtWork, name: &Name) -> ZoneState {
+    let content = match &zone.content {
+        Ok(content) => content,
+        Err(Absence::NotReady) => return ZoneState::NotLoaded,
+        Err(Absence::Expired) => return ZoneState::Expired,
+    };
+    let has = |name: &Name, rtype| content.rrset(name, rtype).is_some();
+    let above = std::iter::successors(Some(name.clone()), Name::parent);
+    let above = above.take_while(|above| above.is_within(&zone.apex));
+    match above
+        .filter(|it| *it != zone.apex && has(it, Rtype::NS))
+        .last()
+    {
+        Some(cut) => ZoneState::Delegated(plain(&cut)),
+        None if has(&zone.apex, Rtype::RRSIG) => ZoneState::Signed,
+        None => ZoneState::Open,
+    }
+}
+
+/// What there is to say of a zone and a name in it.
+fn facts(block: &BlockAtWork, zone: &ZoneAtWork, name: &Name) -> ZoneFacts {
+    ZoneFacts {
+        apex: plain(&zone.apex),
+        directive: Told {
+            name: zone.plugin.to_owned(),
+            written: block.zone_place(zone),
+        },
+        state: state_at(zone, name),
+        records: zone.content.as_ref().map_or(0, |it| it.record_count()),
+    }
+}

@@ -1,0 +1,188 @@
+//! Names within zones: who says so, and which labels a zone hides.
+
+use std::fs;
+
+use anyhow::ensure;
+
+use super::house::Engine;
+use super::lists::told;
+use super::problems::await_problem;
+use super::records::await_rows;
+use crate::dns::upstream::Upstream;
+use crate::observe::explain::await_told;
+use crate::observe::http;
+
+/// A zone with an alias and a delegation.
+const ZONE: &str = "$TTL 60
+@    SOA   ns host 1 60 60 60 60
+@    NS    ns
+ns   A     192.0.2.1
+mail A     192.0.2.2
+www  CNAME app
+sub  NS    ns.example.com.
+";
+
+#[test]
+fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let names =
+        ["app", "*.apps", "both", "mail", "a.sub"].map(|name| format!("{name}.example.org"));
+    engine.run("web", &names.join(","));
+    engine.run("old", "halted.example.org");
+    engine.0.control().stop(&Engine::id("old"));
+    let lines = "file db example.net\nfile db example.org\nhosts lines {\nfallthrough\n}";
+    let site = engine.serve(
+        lines,
+        &[("db", ZONE), ("lines", "192.0.2.99 both.example.org\n")],
+    )?;
+    for (name, cause, expected) in [
+        (
+            "app",
+            "known",
+            "@ is 192.0.2.10. Container web on this host says so.",
+        ),
+        (
+            "x.apps",
+            "wildcard",
+            "@ is 192.0.2.10. Container web on this host says so, by the wildcard \
+             *.apps.example.org.",
+        ),
+        (
+            "both",
+            "covered",
+            "@ is 192.0.2.99. Line 1 of lines says so. Container web on this host is not heard, \
+             because hosts comes first. -> Remove the line if the container is meant.",
+        ),
+        (
+            "ns",
+            "zone",
+            "@ is 192.0.2.1. The zone example.org (Corefile:11) says so.",
+        ),
+        (
+            "www",
+            "zone",
+            "@ is an alias of app.example.org. The zone example.org (Corefile:11) says so. \
+             Clients get 192.0.2.10.",
+        ),
+        (
+            "mail",
+            "hidden_by_zone",
+            "@ is 192.0.2.2. Container web on this host is not heard, because the zone \
+             example.org (Corefile:11) has records of its own for the name. -> Remove them if \
+             the container is meant, or choose another name.",
+        ),
+        (
+            "a.sub",
+            "hidden_by_zone",
+            "@ is delegated. Container web on this host is not heard, because the zone \
+             example.org (Corefile:11) hands sub.example.org to other servers. -> Choose a name \
+             outside of sub.example.org.",
+        ),
+        (
+            "other.sub",
+            "delegated",
+            "@ is delegated. The zone example.org (Corefile:11) hands sub.example.org to other \
+             servers. Clients are referred to them.",
+        ),
+        (
+            "nobody",
+            "not_in_zone",
+            "There is no @. The zone example.org (Corefile:11) does not have it. Clients get \
+             NXDOMAIN.",
+        ),
+        (
+            "halted",
+            "stopped",
+            "Nobody here knows @. Container old has it, and is stopped. Clients get NXDOMAIN. \
+             -> docker start old",
+        ),
+    ] {
+        let name = format!("{name}.example.org");
+        await_told(
+            site.ports.health,
+            &format!("name={name}"),
+            cause,
+            &expected.replace('@', &name),
+        )?;
+    }
+    await_rows(
+        &site,
+        "state=hidden",
+        "/reason",
+        &["earlier_stage", "zone_data", "delegated"],
+    )?;
+    let steps = &told(&site, "explain?name=app.example.org")?["steps"];
+    let results = [0, 1, 2, 3].map(|at| &steps[at]["result"]);
+    ensure!(
+        results == ["passes", "passes", "answers", "passes"],
+        "{steps:#}"
+    );
+    ensure!(steps[3]["rows"][0]["state"] == "served", "{steps:#}");
+    Ok(())
+}
+
+#[test]
+fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("web", "app.example.org,both.example.net");
+    let zone =
+        format!("{ZONE}@ RRSIG SOA 13 2 60 20360101000000 20260101000000 1 example.org. AAAA\n");
+    let lines = "file db example.org\nhosts lines {\nfallthrough\n}";
+    let site = engine.serve(
+        lines,
+        &[("db", &zone), ("lines", "192.0.2.99 both.example.net\n")],
+    )?;
+    await_told(
+        site.ports.health,
+        "name=app.example.org",
+        "hidden_by_zone",
+        "There is no app.example.org. Container web on this host is not heard, because the \
+         zone example.org (Corefile:10) was signed elsewhere. -> Add the name where the \
+         zone is signed.",
+    )?;
+    await_rows(
+        &site,
+        "state=hidden",
+        "/reason",
+        &["earlier_stage", "signed_zone"],
+    )
+}
+
+#[test]
+fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
+    let (engine, primary) = (Engine::start()?, Upstream::silent()?);
+    let lines = format!(
+        "file db example.net\nsecondary example.org {{\ntransfer from {}\n}}",
+        primary.addr()
+    );
+    let site = engine.serve(&lines, &[])?;
+    await_told(
+        site.ports.health,
+        "name=www.example.org",
+        "zone_missing",
+        "www.example.org fails. The zone example.org (Corefile:11) is not loaded. Clients \
+         get SERVFAIL. -> See whether its primary runs, and lets this host transfer it.",
+    )?;
+    await_problem(
+        &site,
+        "zone_missing",
+        Some("The zone example.net is not loaded."),
+    )?;
+    fs::write(site.process.directory().join("db"), ZONE)?;
+    await_problem(
+        &site,
+        "zone_missing",
+        Some("The zone example.org is not loaded."),
+    )?;
+    let sources = &told(&site, "sources")?["items"];
+    ensure!(
+        sources[1]["names"] == 5 && sources[2]["state"] == "away",
+        "{sources:#}"
+    );
+    let (_, page) = http::get(site.ports.health, "/")?;
+    ensure!(
+        page.contains("zone example.net</th><td>6 records"),
+        "{page}"
+    );
+    Ok(())
+}
