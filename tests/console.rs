@@ -6,12 +6,12 @@ mod container;
 mod events;
 mod explain;
 mod house;
-mod lists;
+pub(crate) mod lists;
 mod pages;
-mod problems;
+pub(crate) mod problems;
 mod readers;
 mod records;
-mod schema;
+pub(crate) mod schema;
 mod size;
 mod zones;
 

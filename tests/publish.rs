@@ -3,6 +3,7 @@
 mod beside;
 mod command;
 mod environment;
+mod explain;
 mod faults;
 mod latency;
 mod mistakes;

@@ -131,6 +131,29 @@ groups:
         annotations:
           summary: "{{ $labels.to }} asks {{ $labels.instance }} what it is asked"
 
+  - name: portolan-publishers
+    rules:
+      - alert: PortolanPublishFails
+        expr: portolan_publish_failures{job="portolan"} > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.publisher }} on {{ $labels.instance }} cannot update a zone"
+
+      - alert: PortolanPublishHeld
+        expr: portolan_publish_records{job="portolan", state="held"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.publisher }} on {{ $labels.instance }} waits for deletions to be confirmed"
+
+      - alert: PortolanPublishContested
+        expr: portolan_publish_records{job="portolan", state="contested"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.publisher }} on {{ $labels.instance }} shares its owner with somebody else"
+
   - name: portolan-cluster
     rules:
       - alert: PortolanMemberFailed

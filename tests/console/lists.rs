@@ -50,7 +50,7 @@ fn start(upstreams: &[Upstream; 2]) -> anyhow::Result<Site> {
 }
 
 /// What the API says at a path.
-pub(super) fn told(site: &Site, path: &str) -> anyhow::Result<Value> {
+pub(crate) fn told(site: &Site, path: &str) -> anyhow::Result<Value> {
     let (status, body) = http::get(site.ports.health, &format!("/api/v1/{path}"))?;
     ensure!(status == 200, "{path}: {status} {body}");
     Ok(serde_json::from_str(&body)?)
@@ -70,6 +70,8 @@ fn answers_are_what_the_description_says() -> anyhow::Result<()> {
         let query = match path.as_str() {
             "/explain" => "?name=first.example.org",
             "/flush" => "?name=www.example.net",
+            // It takes a publisher: see `publish::explain`.
+            "/publish/confirm" => continue,
             // A stream has no end.
             "/events" => continue,
             _ => "",
@@ -94,7 +96,7 @@ fn answers_are_what_the_description_says() -> anyhow::Result<()> {
         api.check_fault(&serde_json::from_slice(&wrong.body)?)?;
         count += 1;
     }
-    ensure!(count == 8, "{count} paths");
+    ensure!(count == 9, "{count} paths");
     for (method, path, status) in [("GET", "nothing", 404), ("DELETE", "status", 405)] {
         let wrong = http::request(port, method, &format!("/api/v1/{path}"), &[])?;
         ensure!(wrong.status == status, "{path}: {wrong:?}");

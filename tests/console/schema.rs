@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// A description of an API, as `openapi.json` is one.
 #[derive(Debug)]
-pub(super) struct Api(pub(super) Value);
+pub(crate) struct Api(pub(crate) Value);
 
 // === impl Api ===
 
@@ -23,7 +23,7 @@ impl Api {
     }
 
     /// Checks an answer of a path.
-    pub(super) fn check(&self, method: &str, path: &str, answer: &Value) -> anyhow::Result<()> {
+    pub(crate) fn check(&self, method: &str, path: &str, answer: &Value) -> anyhow::Result<()> {
         let told = &self.0["paths"][path][method]["responses"]["200"]["content"];
         let schema = &told["application/json"]["schema"];
         self.fits(schema, answer)

@@ -10,6 +10,8 @@ use super::peer::Kind;
 use super::site::Publisher;
 use super::site::container;
 use crate::cli::site::BINARY;
+use crate::console::problems::await_problem;
+use crate::observe::explain::check_shown;
 
 /// A zone with 12 names that are ours.
 fn zone() -> String {
@@ -56,6 +58,17 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
         ensure!(listed.contains(wanted), "no {wanted}:\n{listed}");
     }
     ensure!(peer.look_up("n1.example.org", "A")? == "198.51.100.1");
+    ensure!(!run(&["publish"])?.0, "held names are not in the exit code");
+    await_problem(
+        &publisher.site,
+        "publish_held",
+        Some("11 names of example.org wait to be deleted."),
+    )?;
+    check_shown(
+        publisher.site.ports.health,
+        "name=n1.example.org",
+        "would go at once: confirm that. -> portolan publish confirm rfc2136",
+    )?;
     ensure!(!run(&["publish", "confirm", "other"])?.0);
     let (is_good, said) = run(&["publish", "confirm", "rfc2136"])?;
     ensure!(is_good, "{said}");

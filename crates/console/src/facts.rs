@@ -147,6 +147,11 @@ pub enum Suspicion {
         /// One that is.
         right: String,
     },
+    /// The name is in a label for publishers, which changes no answer here.
+    OnlyPublished {
+        /// A label that does.
+        right: String,
+    },
     /// Something that is no name stands for it.
     BadName {
         /// What stands there.

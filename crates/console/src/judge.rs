@@ -307,6 +307,11 @@ impl Facts {
                 format!("{has} it in {label}, a label that is not read."),
                 format!("Give it the label {right}={name}."),
             ),
+            Suspicion::OnlyPublished { right } => (
+                "only_published",
+                format!("{has} it in a label for other servers."),
+                format!("To have it answered here too, add the label {right}={name}."),
+            ),
             Suspicion::BadName { text } => (
                 "bad_name",
                 format!("{has} \"{text}\" in its label, which is no name."),

@@ -9,6 +9,8 @@ use askama::Template;
 use crate::Explanation;
 use crate::List;
 use crate::Port;
+use crate::Publication;
+use crate::Publishing;
 use crate::Row;
 use crate::Sample;
 use crate::Status;
@@ -54,6 +56,8 @@ pub struct Home {
     pub places: Vec<(String, String)>,
     /// The upstreams.
     pub upstreams: Vec<UpstreamLine>,
+    /// The publishers, zone by zone.
+    pub publishing: Vec<Publishing>,
 }
 
 /// The first page.
@@ -78,6 +82,8 @@ struct HomePage<'a> {
     names: usize,
     /// The upstreams.
     upstreams: &'a [UpstreamLine],
+    /// The publishers, zone by zone.
+    publishing: &'a [Publishing],
 }
 
 /// The page of an explanation.
@@ -92,6 +98,8 @@ struct ExplainPage<'a> {
     question: &'a str,
     /// What each directive says.
     steps: Vec<StepLine>,
+    /// What each publisher makes of the name.
+    publications: &'a [Publication],
     /// What the client gets.
     answer: Vec<String>,
     /// Where upstreams are asked; empty if they need not be.
@@ -129,6 +137,7 @@ pub fn home_page(status: &Status, home: &Home) -> String {
         places: &home.places,
         names: status.names,
         upstreams: &home.upstreams,
+        publishing: &home.publishing,
     })
 }
 
@@ -180,6 +189,7 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
         headline: Headline::new(&told.title, &told.text, told.remedy.as_deref()),
         question: name,
         steps: told.steps.iter().map(StepLine::new).collect(),
+        publications: &told.publications,
         answer,
         resolve: match told.pending {
             true => link(
@@ -271,6 +281,7 @@ mod tests {
                 text: evil.to_owned(),
                 remedy: None,
             }],
+            publications: vec![crate::Fate::Unwanted.told(evil, evil)],
             steps: vec![Step {
                 step: "hosts".to_owned(),
                 result: "answers".to_owned(),

@@ -26,6 +26,22 @@ pub struct Explanation {
     pub near: Vec<Near>,
     /// What each directive has to say.
     pub steps: Vec<Step>,
+    /// What each publisher makes of the name.
+    #[serde(default)]
+    pub publications: Vec<Publication>,
+}
+
+/// Whether a publisher tells another server of a name, and why not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publication {
+    /// The publisher.
+    pub publisher: String,
+    /// What becomes of the name, in a word.
+    pub state: String,
+    /// The same in a sentence.
+    pub text: String,
+    /// What can be done about it.
+    pub remedy: Option<String>,
 }
 
 /// A question.

@@ -5,6 +5,7 @@ mod problems;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::Publishing;
 use crate::ZoneFacts;
 
 /// Whether all is well, and the figures that go with it. It is flat and has short texts, for
@@ -135,6 +136,8 @@ pub struct Health {
     pub loops: Vec<String>,
     /// The zones.
     pub zones: Vec<ZoneFacts>,
+    /// The publishers, zone by zone.
+    pub publishing: Vec<Publishing>,
 }
 
 /// A member that is away.
@@ -185,7 +188,10 @@ impl Health {
 
     /// Whether there are no names, and the server is not just a forwarder.
     fn lacks_names(&self) -> bool {
-        self.names == 0 && self.zones.is_empty() && (self.has_docker || self.upstreams.is_empty())
+        self.names == 0
+            && self.zones.is_empty()
+            && self.publishing.is_empty()
+            && (self.has_docker || self.upstreams.is_empty())
     }
 
     /// What there is when all is well.

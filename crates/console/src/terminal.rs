@@ -18,6 +18,13 @@ pub fn show_explanation(told: &Explanation) -> Vec<String> {
     for near in &told.near {
         lines.push(format!("Close to it: {}", near.text));
     }
+    for publication in &told.publications {
+        lines.extend(sentences(
+            &publication.text,
+            "",
+            publication.remedy.as_deref(),
+        ));
+    }
     lines.push(String::new());
     let texts = told.steps.iter().flat_map(|step| step.text.lines());
     let width = texts.map(|line| line.chars().count()).max().unwrap_or(0);

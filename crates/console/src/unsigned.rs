@@ -32,7 +32,7 @@ impl Explanation {
             remedy: Some("Sign the question, as dig -k does.".to_owned()),
             near: Vec::new(),
             steps: std::iter::once(tsig).chain(others).collect(),
-            question: self.question,
+            ..self
         }
     }
 }

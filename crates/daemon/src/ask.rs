@@ -81,13 +81,18 @@ impl Server {
 
     /// What it says at a path.
     pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
+        self.request(Method::Get, path)
+    }
+
+    /// What it says to a request.
+    pub(crate) fn request(&self, method: Method, path: &str) -> anyhow::Result<String> {
         match self {
             Self::Socket(name) => {
                 let stream = socket::connect(name)
                     .map_err(|error| Unreachable(format!("cannot connect to {name}: {error}")))?;
                 stream.set_read_timeout(Some(LONG_PATIENCE))?;
                 stream.set_write_timeout(Some(PATIENCE))?;
-                speak(stream, name, "localhost", Method::Get, path)
+                speak(stream, name, "localhost", method, path)
             }
             Self::Port { address, hint } => {
                 let connected = connect(address);
@@ -96,7 +101,7 @@ impl Server {
                 stream.set_read_timeout(Some(LONG_PATIENCE))?;
                 stream.set_write_timeout(Some(PATIENCE))?;
                 let socket = socket.to_string();
-                speak(stream, &socket, &socket, Method::Get, path)
+                speak(stream, &socket, &socket, method, path)
             }
         }
     }

@@ -15,6 +15,7 @@ mod members;
 mod owner;
 mod pages;
 mod parameters;
+mod publish;
 mod records;
 mod routes;
 mod search;
@@ -42,6 +43,7 @@ use crate::builder::BuilderHandle;
 use crate::clusters;
 use crate::flush::Caches;
 use crate::parts::Parts;
+use crate::publish::Publishers;
 use crate::turnover::now;
 
 pub(crate) use self::asked::Asked;
@@ -69,6 +71,8 @@ struct Shared {
     traffic: Traffic,
     /// The caches, which may be told to forget something.
     caches: Caches,
+    /// What tells other servers names.
+    publishers: Publishers,
     /// Tasks that tell clients what happens.
     tasks: TaskTracker,
     /// Ends them.
@@ -95,6 +99,7 @@ impl Console {
             metrics: metrics.clone(),
             traffic,
             caches: parts.caches.clone(),
+            publishers: parts.publishers.clone(),
             tasks: parts.tasks.clone(),
             stop: parts.stop.clone(),
             started: now(),

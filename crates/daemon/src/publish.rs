@@ -2,13 +2,14 @@
 
 mod command;
 mod routes;
+mod told;
 mod translate;
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock};
-use portolan_feed::Wishes;
+use portolan_feed::{Wanted, Wishes};
 use portolan_publish::{Families, Publisher, Reports};
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
@@ -24,6 +25,7 @@ use crate::source::Source;
 
 pub(crate) use self::command::publish;
 pub(crate) use self::routes::routes;
+pub(crate) use self::told::ToldZone;
 
 /// What tells other servers names, whatever the configuration in effect. Clones are the same.
 #[derive(Clone)]
@@ -65,6 +67,8 @@ struct Running {
     directive: config::Publish,
     /// The layer of the source that it publishes names of.
     layer: LayerId,
+    /// What that wants.
+    wanted: watch::Receiver<Wanted>,
     /// Counts how often somebody agreed that many names go.
     confirmed: watch::Sender<u64>,
     /// Ends it.
@@ -176,6 +180,7 @@ impl Publishers {
             families.clone()?,
             Box::new(move |zone, names| caches.forget(zone, names)),
         );
+        let wanted = wishes.listen();
         let (confirmed, confirmations) = watch::channel(0);
         let stop = self.0.stop.child_token();
         let work = async move {
@@ -199,6 +204,7 @@ impl Publishers {
         Some(Running {
             directive,
             layer,
+            wanted,
             confirmed,
             stop,
             task,
@@ -206,7 +212,7 @@ impl Publishers {
     }
 
     /// Somebody agrees that many names of a publisher go. Says whether it is there.
-    fn confirm(&self, publisher: &str) -> bool {
+    pub(crate) fn confirm(&self, publisher: &str) -> bool {
         let running = self.lock();
         let found = running.iter().find(|it| it.directive.name == publisher);
         found

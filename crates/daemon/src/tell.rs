@@ -26,7 +26,7 @@ const EVERY: Duration = Duration::from_millis(500);
 const NO_SERVER: u8 = 3;
 
 /// All is not well.
-const DEGRADED: u8 = 4;
+pub(crate) const DEGRADED: u8 = 4;
 
 /// There are no records.
 const NO_RECORDS: u8 = 5;
@@ -148,7 +148,7 @@ fn ask(options: &Options, asker: &Asker, path: &str) -> anyhow::Result<String> {
 }
 
 /// The exit code of a command, and why it failed.
-fn finish(result: anyhow::Result<u8>) -> ExitCode {
+pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
     match result {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
@@ -180,7 +180,7 @@ fn path(what: &str, parameters: &[(&str, Option<&String>)]) -> String {
 
 /// Prints what the server says: its own words for programs, lines for people. The first one
 /// is the headline. What others have written is text, whatever a terminal would make of it.
-fn show(asker: &Asker, body: &str, lines: Vec<String>) {
+pub(crate) fn show(asker: &Asker, body: &str, lines: Vec<String>) {
     if asker.json {
         return print(body);
     }

@@ -5,6 +5,7 @@ use super::Health;
 use super::Problem;
 use crate::phrase::all;
 use crate::phrase::file_name;
+use crate::publish::OWN_OWNER;
 
 /// Failures are a problem from one in so many answers on, as for the alert.
 const ONE_IN: u64 = 20;
@@ -22,6 +23,7 @@ impl Health {
         problems.extend(self.missing_zones());
         problems.extend(self.failed_answers());
         problems.extend(self.warnings());
+        problems.extend(self.unpublished());
         problems.extend(self.bad_input());
         problems
     }
@@ -180,6 +182,35 @@ impl Health {
             let text = "Both work, but cannot be told apart.".into();
             let remedy = "Set node_name (NODE_NAME) on each host.".into();
             problems.push(warning("name_clash", title, text, remedy));
+        }
+        problems
+    }
+
+    /// What keeps publishers from their work.
+    fn unpublished(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        let mut warn = |code, title, text, remedy| {
+            problems.push(Problem::new(code, "warning", title, text, remedy));
+        };
+        for publishing in &self.publishing {
+            let (publisher, zone) = (&publishing.publisher, &publishing.zone);
+            if let Some(failure) = &publishing.failure {
+                let title = format!("Changes of {zone} are not published.");
+                let text = format!("{publisher} fails: {:.160}.", failure.error);
+                warn("publish_fails", title, text, failure.remedy());
+            }
+            if publishing.held > 0 {
+                let title = format!("{} names of {zone} wait to be deleted.", publishing.held);
+                let text = "So many do not go without a confirmation.".to_owned();
+                let remedy =
+                    format!("See portolan publish, then run portolan publish confirm {publisher}.");
+                warn("publish_held", title, text, remedy);
+            }
+            if publishing.contested > 0 {
+                let title = format!("Somebody else publishes in {zone} as this server.");
+                let text = format!("Names come back each time that {publisher} deletes them.");
+                warn("publish_contested", title, text, OWN_OWNER.to_owned());
+            }
         }
         problems
     }

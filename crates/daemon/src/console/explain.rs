@@ -65,6 +65,7 @@ impl Console {
             text: found.text,
             remedy: found.remedy,
             near,
+            publications: self.0.publishers.explain(name),
             steps: steps::steps(&gathered, &trace),
         };
         Ok(match self.signature(&trace, &inquiry) {

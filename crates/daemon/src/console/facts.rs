@@ -371,6 +371,11 @@ impl Gathering<'_> {
             Reason::NoAddress => Suspicion::NoAddress,
             Reason::RuleNotRead => Suspicion::RuleNotRead { written: docker()? },
             Reason::BadName(text) => Suspicion::BadName { text: text.clone() },
+            Reason::WrongLabel(label, right) if label.starts_with("external-dns.io/hostname") => {
+                Suspicion::OnlyPublished {
+                    right: right.clone(),
+                }
+            }
             Reason::WrongLabel(label, right) => Suspicion::WrongLabel {
                 label: label.clone(),
                 right: right.clone(),

@@ -75,6 +75,7 @@ impl Console {
             bad_labels: sum(bad_labels),
             has_docker,
             zones: zones::all(&layout),
+            publishing: shared.publishers.summaries(),
             members_away: self.absent(&members),
             name_clashes: clashes(&members),
             ..shared.traffic.health(&minute)

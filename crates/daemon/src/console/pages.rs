@@ -35,6 +35,7 @@ impl Console {
             samples: self.0.traffic.samples(),
             places: self.places(&census, host),
             upstreams: upstreams.iter().map(line).collect(),
+            publishing: self.0.publishers.summaries(),
             ..Home::default()
         };
         for dated in turnover {

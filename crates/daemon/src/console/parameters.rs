@@ -59,6 +59,16 @@ pub(super) fn none(query: &str) -> Result<(), Fault> {
     read(query, &[], |_, _| Ok(()))
 }
 
+/// Reads the name of a publisher.
+pub(super) fn publisher(query: &str) -> Result<String, Fault> {
+    let mut name = String::new();
+    read(query, &["name"], |_, value| {
+        name = value;
+        Ok(())
+    })?;
+    Ok(name)
+}
+
 /// Reads which part of a list is wanted.
 pub(super) fn part(query: &str) -> Result<Part, Fault> {
     let mut part = Part {

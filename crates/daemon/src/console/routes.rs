@@ -60,6 +60,16 @@ impl Console {
             told("/api/v1/upstreams", |console, request| {
                 Box::pin(ready(respond(console.upstreams(&request.query))))
             }),
+            told("/api/v1/publish", |console, request| {
+                Box::pin(ready(respond(console.published(&request.query))))
+            }),
+            Route {
+                method: Method::Post,
+                access: Access::Local,
+                ..told("/api/v1/publish/confirm", |console, request| {
+                    Box::pin(ready(respond(console.confirm(&request.query))))
+                })
+            },
             told("/api/v1/events", |console, request| {
                 Box::pin(ready(console.events(&request).unwrap_or_else(Fault::told)))
             }),

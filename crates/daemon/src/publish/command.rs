@@ -2,54 +2,48 @@
 
 use std::process::ExitCode;
 
-use anyhow::Context as _;
+use portolan_console::List;
 use portolan_telemetry::admin::Method;
-use portolan_telemetry::log;
 
-use super::routes::{CONFIRM, PATH, ToldZone};
-use crate::ask::{Server, ask};
+use super::told::ToldZone;
+use crate::ask::Server;
 use crate::cli::{Asker, Options, PublishAction, PublishArgs};
-use crate::terminal::{complain, print};
+use crate::tell::{DEGRADED, finish, read, show};
 use crate::url::escaped;
 
 /// `portolan publish`.
 pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
-    let done = match &args.action {
+    finish(match &args.action {
         None => list(options, &args.asker),
         Some(PublishAction::Confirm { name, asker }) => {
-            let path = format!("{CONFIRM}?name={}", escaped(name));
+            let path = format!("/api/v1/publish/confirm?name={}", escaped(name));
             let at = asker.at.as_deref().or(args.asker.at.as_deref());
-            let asked = ask(options, at, Method::Post, &path);
-            asked.map(|_| format!("{name} may delete the names that it holds"))
+            Server::find(options, at).and_then(|server| {
+                let body = server.request(Method::Post, &path)?;
+                show(
+                    asker,
+                    &body,
+                    vec![format!("{name} may delete the names that it holds")],
+                );
+                Ok(0)
+            })
         }
-    };
-    match done {
-        Ok(text) => {
-            print(&text);
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            complain(&format!("{error:#}"));
-            ExitCode::FAILURE
-        }
-    }
+    })
 }
 
-/// The names of all publishers, for people or for programs.
-fn list(options: &Options, asker: &Asker) -> anyhow::Result<String> {
-    let body = Server::find(options, asker.at.as_deref())?.get(PATH)?;
-    if asker.json {
-        return Ok(body);
-    }
-    let zones: Vec<ToldZone> =
-        serde_json::from_str(&body).context("the server speaks another language: is it older?")?;
-    let lines = shown(&zones).into_iter().map(|line| {
-        // What others have written is text, whatever a terminal would make of it.
-        let mut escaped = String::with_capacity(line.len());
-        log::escape(&line, &mut escaped);
-        escaped
-    });
-    Ok(lines.collect::<Vec<_>>().join("\n"))
+/// Shows the names of all publishers, and gives the exit code.
+fn list(options: &Options, asker: &Asker) -> anyhow::Result<u8> {
+    let body = Server::find(options, asker.at.as_deref())?.get("/api/v1/publish?limit=1000")?;
+    let zones = read::<List<ToldZone>>(&body)?.items;
+    show(asker, &body, shown(&zones));
+    let is_stuck = |zone: &ToldZone| {
+        zone.failure.is_some() || zone.names.iter().any(|name| name.state == "held")
+    };
+    Ok(if zones.iter().any(is_stuck) {
+        DEGRADED
+    } else {
+        0
+    })
 }
 
 /// The lines that tell of zones.
@@ -82,7 +76,7 @@ fn shown(zones: &[ToldZone]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::routes::ToldName;
+    use super::super::told::ToldName;
     use super::*;
 
     #[test]

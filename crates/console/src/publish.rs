@@ -1,0 +1,143 @@
+//! Whether other servers are told of a name, and why not.
+
+use crate::Publication;
+use crate::phrase::capital;
+
+/// What a publisher makes of a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// No label asks this publisher for it.
+    Unwanted,
+    /// The publisher has not come to it yet.
+    Pending,
+    /// The publisher only says what it would do.
+    DryRun,
+    /// The other server has it.
+    Published,
+    /// The zone cannot be read or changed.
+    Failing(PublishFailure),
+    /// It is left alone.
+    Kept {
+        /// Why, in a word.
+        state: String,
+        /// Why, in a clause.
+        why: String,
+    },
+}
+
+/// Why a publisher cannot read or change a zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublishFailure {
+    /// What has happened.
+    pub error: String,
+    /// What to do about it; may be empty.
+    pub hint: &'static str,
+}
+
+/// How a publisher does in one zone.
+#[derive(Clone, Debug, Default)]
+pub struct Publishing {
+    /// The publisher.
+    pub publisher: String,
+    /// The zone.
+    pub zone: String,
+    /// Whether it only says what it would do.
+    pub is_dry_run: bool,
+    /// What is wrong.
+    pub failure: Option<PublishFailure>,
+    /// How many names are wanted or left alone.
+    pub names: usize,
+    /// How many of them are published.
+    pub published: usize,
+    /// How many wait for somebody to confirm that they go.
+    pub held: usize,
+    /// How many somebody else creates again and again.
+    pub contested: usize,
+}
+
+/// What to do about names that are contested.
+pub(crate) const OWN_OWNER: &str = "Give each server that publishes there its own owner.";
+
+// === impl Fate ===
+
+impl Fate {
+    /// The same in sentences, for a publisher and a name.
+    pub fn told(&self, publisher: &str, name: &str) -> Publication {
+        let not = |why: &str| format!("{publisher} does not publish it: {why}.");
+        let (state, text, remedy) = match self {
+            Self::Unwanted => (
+                "unwanted",
+                not("no running container asks for that"),
+                Some(format!(
+                    "To publish it, give a container the label external-dns.io/hostname={name}."
+                )),
+            ),
+            Self::Pending => (
+                "pending",
+                format!("{publisher} has not come to it yet."),
+                None,
+            ),
+            Self::DryRun => (
+                "dry_run",
+                format!("{publisher} changes nothing: this is a dry run."),
+                Some("Take dry_run away.".to_owned()),
+            ),
+            Self::Published => ("published", format!("{publisher} publishes it."), None),
+            Self::Failing(failure) => (
+                "failing",
+                format!("{publisher} cannot update its zone: {}.", failure.error),
+                Some(failure.remedy()),
+            ),
+            Self::Kept { state, why } => {
+                let text = match &**state {
+                    "held" | "contested" => format!("{publisher} does not delete it: {why}."),
+                    _ => not(why),
+                };
+                (&**state, text, remedy(publisher, state))
+            }
+        };
+        Publication {
+            publisher: publisher.to_owned(),
+            state: state.to_owned(),
+            text,
+            remedy,
+        }
+    }
+}
+
+// === impl PublishFailure ===
+
+impl PublishFailure {
+    /// What to do.
+    pub(crate) fn remedy(&self) -> String {
+        match self.hint {
+            "" => "See the log of the other server.".to_owned(),
+            hint => format!("{}.", capital(hint)),
+        }
+    }
+}
+
+// === impl Publishing ===
+
+impl Publishing {
+    /// How it does, in a few words.
+    pub(crate) fn summary(&self) -> String {
+        match self.failure {
+            Some(_) => "fails".to_owned(),
+            None if self.is_dry_run => "dry run".to_owned(),
+            None => format!("{} of {}", self.published, self.names),
+        }
+    }
+}
+
+/// What to do about a name that is left alone, where its reason does not say that.
+fn remedy(publisher: &str, state: &str) -> Option<String> {
+    Some(match state {
+        "held" => format!("portolan publish confirm {publisher}"),
+        "foreign" => "Choose another name, or take it over with adopt.".to_owned(),
+        "waiting" => "Set HOSTIP.".to_owned(),
+        "refused" | "unstable" => "See the log of the other server.".to_owned(),
+        "contested" => OWN_OWNER.to_owned(),
+        _ => return None,
+    })
+}

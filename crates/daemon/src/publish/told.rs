@@ -1,0 +1,163 @@
+//! What people are told of publishers.
+
+use std::time::SystemTime;
+
+use portolan_console::{Fate, Publication, PublishFailure, Publishing};
+use portolan_proto::Name;
+use portolan_publish::plan::State;
+use portolan_publish::{Entry, Place, Report};
+use serde::{Deserialize, Serialize};
+
+use super::{Publishers, Running};
+
+/// What a publisher says of a zone.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct ToldZone {
+    /// The publisher.
+    pub(crate) publisher: String,
+    /// The zone.
+    pub(crate) zone: String,
+    /// When all was last as it should be.
+    pub(super) success: Option<String>,
+    /// What is wrong.
+    pub(super) failure: Option<String>,
+    /// What to do about it.
+    pub(super) hint: Option<String>,
+    /// The names.
+    pub(super) names: Vec<ToldName>,
+}
+
+/// What becomes of a name.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct ToldName {
+    /// The name.
+    pub(super) name: String,
+    /// In a word.
+    pub(super) state: String,
+    /// Since when.
+    pub(super) since: String,
+    /// Why it is not published.
+    pub(super) why: Option<String>,
+    /// Who wants it.
+    pub(super) sources: Vec<String>,
+}
+
+// === impl Publishers ===
+
+impl Publishers {
+    /// What each publisher says of each zone, name by name.
+    pub(crate) fn zones(&self) -> Vec<ToldZone> {
+        self.0
+            .reports
+            .all()
+            .iter()
+            .map(|(place, report)| zone(place, report))
+            .collect()
+    }
+
+    /// How each publisher does in each zone.
+    pub(crate) fn summaries(&self) -> Vec<Publishing> {
+        let reports = self.0.reports.all();
+        let running = self.lock();
+        let summaries = reports.iter().map(|((publisher, zone), report)| {
+            let count = |state| report.names.values().filter(|it| it.state == state).count();
+            let mut directives = running.iter().map(|it| &it.directive);
+            Publishing {
+                publisher: publisher.to_string(),
+                zone: zone.to_string().trim_end_matches('.').to_owned(),
+                is_dry_run: directives.any(|it| it.dry_run && it.name == **publisher),
+                failure: failure(report),
+                names: report.names.len(),
+                published: count(State::Published),
+                held: count(State::Held),
+                contested: count(State::Contested),
+            }
+        });
+        summaries.collect()
+    }
+
+    /// What becomes of a name, of each publisher that has its zone or is asked for it.
+    pub(crate) fn explain(&self, name: &Name) -> Vec<Publication> {
+        let text = name.to_string();
+        let told = |running: &Running| {
+            let fate = self.fate(running, name)?;
+            Some(fate.told(&running.directive.name, text.trim_end_matches('.')))
+        };
+        self.lock().iter().filter_map(told).collect()
+    }
+
+    /// What one publisher makes of a name.
+    fn fate(&self, running: &Running, name: &Name) -> Option<Fate> {
+        let directive = &running.directive;
+        let publisher = directive.name.as_str().into();
+        let is_wanted = running
+            .wanted
+            .borrow()
+            .values()
+            .flat_map(|wishes| wishes.iter())
+            .any(|wish| {
+                wish.name == *name
+                    && (wish.publishers.is_empty() || wish.publishers.contains(&publisher))
+            });
+        let zones = directive.zones.iter().filter(|zone| name.is_within(zone));
+        let closest = zones.max_by_key(|zone| zone.label_count());
+        // Names that are in no zone are reported with the first.
+        let zone = closest.or_else(|| directive.zones.first().filter(|_| is_wanted))?;
+        let report = self
+            .0
+            .reports
+            .all()
+            .remove(&(publisher, zone.clone()))
+            .unwrap_or_default();
+        Some(match (report.names.get(name), failure(&report)) {
+            (Some(entry), _) if entry.state != State::Published => Fate::Kept {
+                state: entry.state.to_string(),
+                why: entry.why.clone(),
+            },
+            _ if !is_wanted => Fate::Unwanted,
+            (_, Some(failure)) => Fate::Failing(failure),
+            _ if directive.dry_run => Fate::DryRun,
+            (Some(_), None) => Fate::Published,
+            (None, None) => Fate::Pending,
+        })
+    }
+}
+
+/// What is wrong with a zone.
+fn failure(report: &Report) -> Option<PublishFailure> {
+    let (error, hint) = report.failure.clone()?;
+    Some(PublishFailure { error, hint })
+}
+
+/// What a publisher says of a zone.
+fn zone((publisher, zone): &Place, report: &Report) -> ToldZone {
+    let failure = report.failure.as_ref();
+    let hint = failure.map(|(_, hint)| (*hint).to_owned());
+    let names = report.names.iter();
+    ToldZone {
+        publisher: publisher.to_string(),
+        zone: zone.to_string(),
+        success: report.success.map(date),
+        failure: failure.map(|(failure, _)| failure.clone()),
+        hint: hint.filter(|hint| !hint.is_empty()),
+        names: names
+            .map(|(name, entry)| self::name(name.to_string(), entry))
+            .collect(),
+    }
+}
+
+/// What becomes of a name.
+fn name(name: String, entry: &Entry) -> ToldName {
+    ToldName {
+        name,
+        state: entry.state.to_string(),
+        since: date(entry.since),
+        why: Some(entry.why.clone()).filter(|why| !why.is_empty()),
+        sources: entry.sources.clone(),
+    }
+}
+
+/// A time as programs write it.
+fn date(time: SystemTime) -> String {
+    humantime::format_rfc3339_seconds(time).to_string()
+}

@@ -1,0 +1,130 @@
+//! Why a name is not published, in the API, on the page and in a terminal.
+
+use std::net::SocketAddr;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::wait_for;
+use serde_json::Value;
+
+use super::peer::Kind;
+use super::site::Publisher;
+use super::site::container;
+use crate::cli::site::Site;
+use crate::cli::site::choose_port;
+use crate::console::lists::told;
+use crate::console::problems::await_problem;
+use crate::console::schema::Api;
+use crate::observe::explain::await_told;
+use crate::observe::explain::check_shown;
+use crate::observe::http;
+
+#[test]
+fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
+    if !Kind::Bind.is_there() {
+        return Ok(());
+    }
+    let peer = Kind::Bind.start()?;
+    let Publisher { site, engine } = &Publisher::start(peer.addr(), "")?;
+    let names = "app.example.org hand.example.org app.example.net";
+    engine.control().run(container("a", names, "198.51.100.7"));
+    for (name, state, expected) in [
+        ("app.example.org", "published", "rfc2136 publishes it."),
+        (
+            "hand.example.org",
+            "manual",
+            "rfc2136 does not publish it: somebody has made its record of type A by hand",
+        ),
+        (
+            "app.example.net",
+            "outside",
+            "rfc2136 does not publish it: it is in none of the zones.",
+        ),
+        (
+            "local.example.org",
+            "unwanted",
+            "rfc2136 does not publish it: no running container asks for that. -> To publish it, \
+             give a container the label external-dns.io/hostname=local.example.org.",
+        ),
+    ] {
+        await_state(site, name, state, expected)?;
+    }
+    let port = site.ports.health;
+    await_told(
+        port,
+        "name=app.example.org",
+        "only_published",
+        "Nobody here knows app.example.org. Container name-a has it in a label for other \
+         servers. Clients get no answer. -> To have it answered here too, add the label \
+         joyride.host.name=app.example.org.",
+    )?;
+    let elsewhere = told(site, "explain?name=www.example.com")?;
+    ensure!(elsewhere["publications"][0].is_null(), "{elsewhere}");
+    let (_, page) = http::get(port, "/")?;
+    ensure!(page.contains("<td>rfc2136</td><td>1 of 3</td>"), "{page}");
+
+    let api = Api(told(site, "openapi.json")?);
+    api.check("get", "/publish", &told(site, "publish")?)?;
+    api.check(
+        "get",
+        "/explain",
+        &told(site, "explain?name=app.example.org")?,
+    )?;
+    let confirm =
+        |fields| http::request(port, "POST", "/api/v1/publish/confirm?name=rfc2136", fields);
+    ensure!(confirm(&["Via: proxy"])?.status == 403);
+    api.check(
+        "post",
+        "/publish/confirm",
+        &serde_json::from_slice(&confirm(&[])?.body)?,
+    )
+}
+
+#[test]
+fn a_dry_run_is_not_told_as_published() -> anyhow::Result<()> {
+    if !Kind::Bind.is_there() {
+        return Ok(());
+    }
+    let peer = Kind::Bind.start()?;
+    let Publisher { site, engine } = &Publisher::start(peer.addr(), "dry_run")?;
+    engine
+        .control()
+        .run(container("a", "app.example.org", "198.51.100.7"));
+    await_state(
+        site,
+        "app.example.org",
+        "dry_run",
+        "this is a dry run. -> Take dry_run away.",
+    )
+}
+
+#[test]
+fn a_server_that_is_not_there_is_a_reason_and_a_problem() -> anyhow::Result<()> {
+    let nobody = SocketAddr::from(([127, 0, 0, 1], choose_port()));
+    let Publisher { site, engine } = &Publisher::start(nobody, "")?;
+    engine
+        .control()
+        .run(container("a", "app.example.org", "198.51.100.7"));
+    await_state(
+        site,
+        "app.example.org",
+        "failing",
+        "rfc2136 cannot update its zone:",
+    )?;
+    await_problem(
+        site,
+        "publish_fails",
+        Some("Changes of example.org are not published."),
+    )
+}
+
+/// Waits until a name is in a state, and checks what people are told of it.
+fn await_state(site: &Site, name: &str, state: &str, expected: &str) -> anyhow::Result<()> {
+    let mut last = Value::Null;
+    let found = wait_for(|| {
+        last = told(site, &format!("explain?name={name}")).ok()?;
+        (last["publications"][0]["state"] == state).then_some(())
+    });
+    found.with_context(|| format!("{name} is not {state}: {last:#}"))?;
+    check_shown(site.ports.health, &format!("name={name}"), expected)
+}
