@@ -82,6 +82,10 @@ dist target=(arch() + "-unknown-linux-musl"):
 deb architecture=arch(): (dist (architecture + "-unknown-linux-musl"))
     scripts/package dist/portolan {{ architecture }}-unknown-linux-musl
 
+# What a release has for one architecture, in dist/: the Debian package, an archive, a CycloneDX list, checksums.
+release architecture=arch(): (deb architecture)
+    scripts/archive dist/portolan {{ architecture }}-unknown-linux-musl
+
 # The image, from a binary that is compiled here. Arguments are docker's: --platform, --build-arg.
 image *arguments: dist
     docker build --target prebuilt --tag portolan --build-arg REVISION="$(git rev-parse --short HEAD)" \

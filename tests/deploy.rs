@@ -1,5 +1,6 @@
 //! What deploy/ ships: files that the programs they are for accept.
 
+mod archive;
 mod circles;
 mod compose;
 mod configurations;

@@ -1,0 +1,72 @@
+//! The release archive, its checksums and its list of crates.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::files::succeed;
+use crate::support::needs;
+use crate::support::skip;
+
+#[test]
+fn the_archive_has_a_binary_that_runs_checksums_and_a_list_of_crates() -> anyhow::Result<()> {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let binary = source.join("dist/portolan");
+    if !binary.exists() {
+        skip("needs dist/portolan: just dist");
+        return Ok(());
+    }
+    if !needs(&["python3"]) {
+        return Ok(());
+    }
+    let directory = TempDir::new()?;
+    let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
+    let name = format!("portolan-{}-{target}", env!("CARGO_PKG_VERSION"));
+    let mut archive = Command::new(source.join("scripts/archive"));
+    archive.arg(binary).arg(target).arg(directory.path());
+    let run = |line: &str| {
+        succeed(
+            Command::new("sh")
+                .args(["-ec", line])
+                .current_dir(&directory),
+        )
+    };
+    succeed(&mut archive)?;
+    let sums = run("cat SHA256SUMS")?;
+    ensure!(sums.lines().count() == 2, "{sums}");
+    run(&format!(
+        "sha256sum --check SHA256SUMS; tar xf {name}.tar.gz; cd {name}; test -s NOTICE; \
+         ./portolan check Corefile"
+    ))?;
+    succeed(&mut archive)?;
+    ensure!(run("cat SHA256SUMS")? == sums, "a second archive differs");
+
+    let list = fs::read(directory.path().join(format!("{name}.cdx.json")))?;
+    let list: Value = serde_json::from_slice(&list)?;
+    ensure!(list["metadata"]["component"]["name"] == "portolan");
+    let crates = list["components"].as_array().context("no components")?;
+    let find = |name: &str| crates.iter().find(|it| it["name"] == name);
+    let tokio = find("tokio").context("no tokio")?;
+    ensure!(
+        tokio["purl"].is_string() && tokio["hashes"].is_array(),
+        "{tokio}"
+    );
+    ensure!(
+        find("portolan-testkit")
+            .or_else(|| find("proptest"))
+            .is_none()
+    );
+    for component in crates {
+        let licence = component["licenses"][0]["expression"].as_str();
+        ensure!(
+            licence.is_some_and(|it| spdx::Expression::parse(it).is_ok()),
+            "{component}"
+        );
+    }
+    Ok(())
+}
