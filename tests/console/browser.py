@@ -11,7 +11,6 @@ browser.py walk URL           follows every link and form in the frame of a page
 import json
 import os
 import sys
-import time
 
 from axe_playwright_python.base import AXE_SCRIPT
 from playwright.sync_api import sync_playwright
@@ -77,9 +76,10 @@ def plain(browser, base, name):
 
 def live(browser, base, text):
     page = browser.new_page()
-    page.goto(base, wait_until="load")
-    # Its events have begun once they have changed a figure, or soon after.
-    time.sleep(1)
+    # Without its timer, only an event can change the page.
+    page.add_init_script("window.setInterval = () => 0")
+    with page.expect_response("**/api/v1/events"):
+        page.goto(base, wait_until="load")
     print(json.dumps("open"), flush=True)
     page.wait_for_function("text => document.body.textContent.includes(text)", arg=text, polling=10)
     return "seen"

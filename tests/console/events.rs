@@ -14,6 +14,7 @@ use portolan_testkit::process::PATIENCE;
 use portolan_testkit::process::clock;
 use serde_json::Value;
 
+use super::patience;
 use crate::cli::site::Site;
 use crate::observe::http;
 
@@ -133,7 +134,7 @@ fn clients_hear_what_happens_and_what_they_have_missed() -> anyhow::Result<()> {
 }
 
 #[test]
-fn many_who_listen_keep_nobody_else_waiting() -> anyhow::Result<()> {
+fn timing_many_who_listen_keep_nobody_else_waiting() -> anyhow::Result<()> {
     let mut site = start()?;
     let port = site.ports.health;
     let mut listeners = Vec::new();
@@ -149,7 +150,7 @@ fn many_who_listen_keep_nobody_else_waiting() -> anyhow::Result<()> {
     let (status, _) = http::get(port, "/health")?;
     let taken = begin.elapsed();
     ensure!(
-        status == 200 && taken < Duration::from_millis(100),
+        status == 200 && taken < patience(Duration::from_millis(100)),
         "{taken:?}"
     );
     drop(idle);

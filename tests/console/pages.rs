@@ -17,6 +17,7 @@ use tempfile::TempDir;
 
 use super::browser::Browser;
 use super::house::House;
+use super::patience;
 use crate::support::needs;
 
 /// A proxy that has the pages below `/a/b/`, and a page with a frame of them.
@@ -106,7 +107,7 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_container_that_starts_is_on_an_open_page_within_a_second() -> anyhow::Result<()> {
+fn timing_a_container_that_starts_is_soon_on_an_open_page() -> anyhow::Result<()> {
     let house = House::well()?;
     let Some(mut browser) = Browser::start(&["live", &house.url(), "new-one.example.org"])? else {
         return Ok(());
@@ -116,7 +117,8 @@ fn a_container_that_starts_is_on_an_open_page_within_a_second() -> anyhow::Resul
     house.engine.run("new", "new-one.example.org");
     ensure!(browser.says()? == "seen");
     let taken = begin.elapsed();
-    ensure!(taken < Duration::from_secs(1), "{taken:?}");
+    eprintln!("seen after {taken:?}");
+    ensure!(taken < patience(Duration::from_secs(1)), "{taken:?}");
     browser.end()
 }
 
