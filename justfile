@@ -63,6 +63,11 @@ bench-resident *arguments:
 bench-containers *arguments:
     cargo bench --locked --bench containers -- {{ arguments }}
 
+# The pages with 100,000 names and ten members beside those with ten names, and what an open page and `top` cost.
+# `--binary PROGRAM` measures another one.
+bench-console *arguments:
+    cargo bench --locked --bench console -- {{ arguments }}
+
 # Install peers from Debian, without starting them as services; measure beside them; write docs/peers.md and its plot. A
 # CoreDNS binary takes part if PORTOLAN_BENCH_COREDNS names one. `--binary PATH` measures another binary of ours.
 bench-peers *arguments:

@@ -1,0 +1,139 @@
+//! A server with the containers of a fake engine.
+
+use std::io::Read;
+use std::io::Write;
+use std::net::Ipv4Addr;
+use std::net::SocketAddr;
+use std::net::TcpStream;
+use std::ops::Range;
+use std::path::Path;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Client;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::process::Launch;
+use portolan_testkit::process::Process;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::wait_for;
+use tempfile::TempDir;
+
+/// A server at work.
+pub(crate) struct Server {
+    /// Its process.
+    pub(crate) process: Process,
+    /// Where it answers queries.
+    pub(crate) dns: SocketAddr,
+    /// Where its pages are.
+    pub(crate) pages: SocketAddr,
+    /// Its engine.
+    engine: FakeDocker,
+    /// Where that listens.
+    _directory: TempDir,
+}
+
+/// The label with names.
+const LABEL: &str = "joyride.host.name";
+
+// === impl Server ===
+
+impl Server {
+    /// Starts one with these containers of ten names each, and further properties of
+    /// `docker-cluster`.
+    pub(crate) fn start(
+        binary: &Path,
+        containers: Range<u32>,
+        properties: &str,
+    ) -> anyhow::Result<Self> {
+        let directory = TempDir::new()?;
+        let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
+        for number in containers {
+            let names: Vec<_> = (0..10)
+                .map(|at| format!("app{number}-{at}.example.org"))
+                .collect();
+            engine.control().put(FakeContainer::new(
+                &format!("{number:012x}"),
+                LABEL,
+                &names.join(","),
+            ));
+        }
+        let [dns, pages] = [(); 2].map(|()| SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())));
+        let corefile = format!(
+            ".:{} {{\nbind 127.0.0.1\nhealth {pages}\nprometheus {pages}\ndocker-cluster {{\n\
+             docker_socket unix://{}\nhost_ip 192.0.2.7\nlinger 0s\nunknown_action nxdomain\n\
+             {properties}\n}}\n}}\n",
+            dns.port(),
+            engine.path().display()
+        );
+        let process = Launch::new(binary).corefile(&corefile).start()?;
+        process.wait_for_line("Portolan-")?;
+        Ok(Self {
+            process,
+            dns,
+            pages,
+            engine,
+            _directory: directory,
+        })
+    }
+
+    /// Waits until it has so many names.
+    pub(crate) fn await_names(&self, names: u32) -> anyhow::Result<()> {
+        let wanted = format!("\"names\":{names},");
+        let has_all = || {
+            self.get("/api/v1/status")
+                .ok()
+                .filter(|it| it.contains(&wanted))
+        };
+        let found = (0..12).find_map(|_| wait_for(has_all)).map(drop);
+        found.with_context(|| format!("{:?}", self.get("/api/v1/status")))
+    }
+
+    /// Waits until a name is answered, or is not.
+    pub(crate) fn await_name(&self, name: &str, is_known: bool) -> anyhow::Result<()> {
+        let ask = || Client::udp(self.dns).query(name, RecordType::A).ok();
+        let found = wait_for(|| ask().filter(|it| it.answers.is_empty() != is_known));
+        found
+            .map(drop)
+            .with_context(|| format!("{name} does not change"))
+    }
+
+    /// Starts a container and removes it, so that nothing that was counted is still good.
+    pub(crate) fn change(&self, number: u32) -> anyhow::Result<()> {
+        let (id, name) = (format!("f{number}"), "new.example.org");
+        self.engine
+            .control()
+            .run(FakeContainer::new(&id, LABEL, name));
+        self.await_name(name, true)?;
+        self.engine.control().destroy(&id);
+        self.await_name(name, false)
+    }
+
+    /// A page, with the head of the response.
+    pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
+        get(TcpStream::connect(self.pages)?, path)
+    }
+
+    /// How many milliseconds a page takes.
+    pub(crate) fn time(&self, path: &str) -> anyhow::Result<f64> {
+        let begin = clock();
+        self.get(path)?;
+        Ok(begin.elapsed().as_secs_f64() * 1e3)
+    }
+}
+
+/// Fetches a page over a connection.
+pub(crate) fn get(mut stream: impl Read + Write, path: &str) -> anyhow::Result<String> {
+    stream.write_all(request(path).as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    ensure!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+    Ok(response)
+}
+
+/// The request for a page.
+pub(crate) fn request(path: &str) -> String {
+    format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+}
