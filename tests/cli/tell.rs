@@ -9,6 +9,7 @@ use super::site::BINARY;
 use super::site::Ended;
 use super::site::Site;
 use super::site::finish;
+use super::site::run;
 use crate::observe::http;
 
 /// A server with a few names.
@@ -141,6 +142,16 @@ fn a_server_is_found_without_its_address() -> anyhow::Result<()> {
     let found = finish(command, "")?;
     ensure!(found.code == Some(0), "{found:?}");
     Ok(())
+}
+
+#[test]
+fn members_and_flush_fall_back_to_the_socket_and_health_does_not() -> anyhow::Result<()> {
+    let site = Site::start(&COREFILE.replace("health 127.0.0.1:@health", ""))?;
+    let corefile = site.ports.fill(COREFILE);
+    let files = [("Corefile", &*corefile)];
+    run(&["members", "--json"], &files)?.ensure_code(0)?;
+    run(&["flush", "example.org"], &files)?.ensure_code(0)?;
+    run(&["health"], &files)?.ensure_code(1)
 }
 
 #[test]

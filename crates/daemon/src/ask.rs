@@ -61,16 +61,7 @@ impl Server {
                 },
             });
         }
-        let port = || {
-            let loaded = Origin::find(options).ok()?.load(options.port).ok()?;
-            let mut keys = loaded
-                .config
-                .blocks
-                .iter()
-                .flat_map(|block| &block.value.keys);
-            keys.next().map(|key| key.value.port)
-        };
-        Ok(match socket::find(port)? {
+        Ok(match socket::find(|| first_port(options))? {
             Some(name) => Self::Socket(name),
             None => {
                 let (address, hint) = configured(options);
@@ -119,8 +110,39 @@ pub(crate) fn ask(
         Some(address) => (address.to_owned(), String::new()),
         None => configured(options),
     };
-    let (stream, socket) = connect(&address).map_err(|error| anyhow::anyhow!("{error:#}{hint}"))?;
+    let (stream, socket) =
+        connect(&address).map_err(|error| Unreachable(format!("{error:#}{hint}")))?;
     ask_over(stream, socket, method, path)
+}
+
+/// As [`ask`]. If no address is given and nobody is at the health endpoint, asks the socket of
+/// the configuration's port. Never that of another server, for a request may change something.
+pub(crate) fn ask_or_socket(
+    options: &Options,
+    address: Option<&str>,
+    method: Method,
+    path: &str,
+) -> anyhow::Result<String> {
+    let asked = ask(options, address, method, path);
+    let found_nobody =
+        |asked: &anyhow::Result<String>| asked.as_ref().is_err_and(|it| it.is::<Unreachable>());
+    if address.is_none()
+        && found_nobody(&asked)
+        && let Some(port) = first_port(options)
+    {
+        let again = Server::Socket(format!("{SOCKETS}{port}")).request(method, path);
+        if !found_nobody(&again) {
+            return again;
+        }
+    }
+    asked
+}
+
+/// The port of the first server block of the configuration.
+fn first_port(options: &Options) -> Option<u16> {
+    let loaded = Origin::find(options).ok()?.load(options.port).ok()?;
+    let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
+    keys.next().map(|key| key.value.port)
 }
 
 /// The health endpoint of the configuration, and what to add to the error if nobody is there.

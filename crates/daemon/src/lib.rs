@@ -51,7 +51,7 @@ use std::process::ExitCode;
 
 use portolan_telemetry::admin::Method;
 
-use crate::ask::ask;
+use crate::ask::{ask, ask_or_socket};
 use crate::cli::{Cli, Command};
 use crate::terminal::{complain, print};
 
@@ -98,12 +98,14 @@ pub fn main() -> ExitCode {
             json,
         }) => report(
             flush::path(name, qtype.as_deref(), *below)
-                .and_then(|path| ask(&cli.options, address.as_deref(), Method::Post, &path))
+                .and_then(|path| {
+                    ask_or_socket(&cli.options, address.as_deref(), Method::Post, &path)
+                })
                 .and_then(|text| flush::show(text, *json))
                 .map(|text| print(&text)),
         ),
         Some(Command::Members { address, json }) => report(
-            ask(&cli.options, address.as_deref(), Method::Get, members::PATH)
+            ask_or_socket(&cli.options, address.as_deref(), Method::Get, members::PATH)
                 .and_then(|text| members::show(text, *json))
                 .map(|text| print(&text)),
         ),
