@@ -1,5 +1,6 @@
 //! What people and programs are told of a running server: the pages, and the API.
 
+mod agreement;
 mod browser;
 mod causes;
 mod container;

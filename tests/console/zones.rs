@@ -13,7 +13,7 @@ use crate::observe::explain::await_told;
 use crate::observe::http;
 
 /// A zone with an alias and a delegation.
-const ZONE: &str = "$TTL 60
+pub(super) const ZONE: &str = "$TTL 60
 @    SOA   ns host 1 60 60 60 60
 @    NS    ns
 ns   A     192.0.2.1
@@ -28,8 +28,7 @@ fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
     let names =
         ["app", "*.apps", "both", "mail", "a.sub"].map(|name| format!("{name}.example.org"));
     engine.run("web", &names.join(","));
-    engine.run("old", "halted.example.org");
-    engine.0.control().stop(&Engine::id("old"));
+    engine.run_with("old", &[("joyride.hostname", "wrong.example.org")]);
     let lines = "file db example.net\nfile db example.org\nhosts lines {\nfallthrough\n}";
     let site = engine.serve(
         lines,
@@ -91,10 +90,10 @@ fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
              NXDOMAIN.",
         ),
         (
-            "halted",
-            "stopped",
-            "Nobody here knows @. Container old has it, and is stopped. Clients get NXDOMAIN. \
-             -> docker start old",
+            "wrong",
+            "wrong_label",
+            "Nobody here knows @. Container old has it in joyride.hostname, a label that is not \
+             read. Clients get NXDOMAIN. -> Give it the label joyride.host.name=@.",
         ),
     ] {
         let name = format!("{name}.example.org");

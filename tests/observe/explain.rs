@@ -1,6 +1,5 @@
 //! `/api/v1/explain`: the cause of an answer, in the words that people are told.
 
-use std::net::IpAddr;
 use std::process::Command;
 
 use anyhow::Context as _;
@@ -78,6 +77,13 @@ pub(crate) fn await_told(
 
 /// Checks that the page and the command both have these sentences.
 pub(crate) fn check_shown(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
+    // On a busy machine an engine or a file may miss the second that it has to answer.
+    let look = || look_at_both(port, query, sentences);
+    wait_for(|| look().ok()).map_or_else(look, Ok)
+}
+
+/// Looks for sentences on the page and in the output of the command, once.
+fn look_at_both(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
     let expected = timeless(&sentences.replace(" -> ", " What to do: "));
     let (_, page) = http::get(port, &format!("/explain?{query}"))?;
     let texts = page
@@ -362,61 +368,4 @@ fn special_names_are_not_for_public_upstreams() -> anyhow::Result<()> {
         "printer.local is for the local network. Public upstreams are not asked (RFC 6762). \
          Clients get NXDOMAIN.",
     )
-}
-
-#[test]
-fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow::Result<()> {
-    let site = start(&ALONE.replace("fallthrough", "unknown_action nxdomain"))?;
-    let port = site.ports.health;
-    let firsts = [
-        "nas", "first", "inline", "bad", "x.apps", "apps", "a.b.apps", "nobody", "nsa", "",
-    ];
-    let types = [
-        RecordType::A,
-        RecordType::AAAA,
-        RecordType::PTR,
-        RecordType::TXT,
-        RecordType::HTTPS,
-    ];
-    let mut dice = 1_u64;
-    let mut draw = |count: usize| {
-        // Knuth's numbers for a linear congruential generator.
-        dice = dice
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(dice >> 33).unwrap_or_default() % count
-    };
-    let mut explained = std::collections::BTreeMap::new();
-    for _ in 0..10_000 {
-        let (first, qtype) = (firsts[draw(firsts.len())], types[draw(types.len())]);
-        let zone = ["example.org", "example.net"][usize::from(draw(8) == 0)];
-        let name = format!("{first}.{zone}");
-        let name = name.trim_start_matches('.');
-        let key = (name.to_owned(), qtype.to_string());
-        let query = format!("/api/v1/explain?name={name}&type={qtype}");
-        if !explained.contains_key(&key) {
-            let (_, body) = http::get(port, &query)?;
-            explained.insert(key.clone(), serde_json::from_str::<Value>(&body)?);
-        }
-        let told = &explained[&key];
-        let response = site.ports.client().query(name, qtype)?;
-        let code = u16::from(response.metadata.response_code);
-        let rcode = portolan_proto::Rcode(code).to_string();
-        ensure!(
-            told["rcode"] == *rcode,
-            "{name} {qtype}: {told} {response:?}"
-        );
-        let mut records: Vec<IpAddr> = Vec::new();
-        for record in &response.answers {
-            records.extend(record.data.ip_addr());
-        }
-        let values = told["records"].as_array().context("records")?.iter();
-        let values = values.filter_map(|record| record.as_str()?.rsplit(' ').next()?.parse().ok());
-        let mut values: Vec<IpAddr> = values.collect();
-        values.sort_unstable();
-        records.sort_unstable();
-        ensure!(values == records, "{name} {qtype}: {told} {response:?}");
-    }
-    ensure!(explained.len() > 70, "{} questions", explained.len());
-    Ok(())
 }
