@@ -51,9 +51,13 @@ const MAX_LABEL: usize = 16;
 const SOUNDING: usize = 12;
 
 /// Draws the last [`POINTS`] samples, oldest first, with ports. Those that are not there yet
-/// are as the first.
+/// are as the first, without its failures.
 pub(crate) fn coast(samples: &[Sample], ports: &[Port]) -> String {
     let first = samples.first().copied().unwrap_or_default();
+    let first = Sample {
+        failed: 0.0,
+        ..first
+    };
     let missing = POINTS.saturating_sub(samples.len());
     let skipped = samples.len().saturating_sub(POINTS);
     let all = std::iter::repeat_n(first, missing).chain(samples.iter().skip(skipped).copied());
@@ -194,6 +198,15 @@ const RHUMBS: &str = "M872 66l1100 0M872 66l1079 215M872 66l1016 421M872 66l915 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nothing_has_failed_before_the_first_sample() {
+        let failed = Sample {
+            failed: 1.0,
+            ..Sample::default()
+        };
+        assert!(coast(&[failed], &[]).contains("class=\"fail\" d=\"M0 0l"));
+    }
 
     #[test]
     fn a_coast_is_small_and_whatever_is_written_there_is_text() {

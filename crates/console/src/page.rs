@@ -15,6 +15,7 @@ use crate::Row;
 use crate::Sample;
 use crate::Status;
 use crate::coast::coast;
+use crate::status::NO_NAMES;
 
 use view::Figure;
 use view::Frame;
@@ -70,6 +71,8 @@ struct HomePage<'a> {
     headline: Headline,
     /// The name in the question.
     question: &'a str,
+    /// Whether the headline asks for a first name.
+    is_new: bool,
     /// The chart.
     coast: String,
     /// The same in figures.
@@ -131,6 +134,7 @@ pub fn home_page(status: &Status, home: &Home) -> String {
         frame: Frame::new(&status.host, &status.title, status.problems.is_empty()),
         headline: Headline::of_status(status),
         question: last.map_or("", |change| &change.name),
+        is_new: status.title == NO_NAMES,
         coast: coast(&home.samples, &home.ports),
         figures: Figure::all(status),
         changes: home.changes.get(..MAX_CHANGES).unwrap_or(&home.changes),

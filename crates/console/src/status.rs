@@ -150,6 +150,9 @@ pub struct Absent {
     pub withdrawn: Option<(usize, String, String)>,
 }
 
+/// The headline of a server that waits for its first name.
+pub(crate) const NO_NAMES: &str = "No names yet.";
+
 // === impl Health ===
 
 impl Health {
@@ -171,7 +174,7 @@ impl Health {
                 "Not all sources have told their names yet.".to_owned(),
             ),
             None if self.lacks_names() => (
-                "No names yet.".to_owned(),
+                NO_NAMES.to_owned(),
                 "Give a container the label joyride.host.name.".to_owned(),
             ),
             None => ("All is well.".to_owned(), self.summary()),

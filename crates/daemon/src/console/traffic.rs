@@ -97,14 +97,18 @@ impl Traffic {
             Some(sample(&totals.since(before), *now - *then))
         });
         let mut samples: Vec<Sample> = samples.collect();
-        // Where nobody asks, the coast goes on as it was, and begins as it will be.
+        // Where nobody asks, the coast goes on as it was, and begins as it will be. Nothing fails.
         let first = samples.iter().find(|sample| sample.rate > 0.0);
         let mut last = first.copied().unwrap_or_default();
         for sample in &mut samples {
             if sample.rate > 0.0 {
                 last = *sample;
             } else {
-                *sample = Sample { rate: 0.0, ..last };
+                *sample = Sample {
+                    rate: 0.0,
+                    failed: 0.0,
+                    ..last
+                };
             }
         }
         samples
