@@ -2,7 +2,7 @@
 //!
 //! Nothing is noted at other times, and nobody's address at any: a batch of queries over UDP
 //! costs one look at a flag. While it is set, the first name of each batch is noted, which is a
-//! fair sample, and cheap under load.
+//! fair sample, up to a thousand a second.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -29,6 +29,10 @@ pub(crate) struct Heard {
 struct Notes {
     /// When whoever watches has gone away.
     until: Option<Instant>,
+    /// When the current period ends.
+    period_end: Option<Instant>,
+    /// How many questions were noted in it.
+    in_period: u64,
     /// How often each name was noted.
     counts: BTreeMap<Name, u64>,
 }
@@ -71,6 +75,13 @@ impl Heard {
             *notes = Notes::default();
             return;
         }
+        if notes.period_end.is_none_or(|end| end <= now) {
+            (notes.period_end, notes.in_period) = (Some(now + PERIOD), 0);
+        }
+        if notes.in_period >= PER_PERIOD {
+            return;
+        }
+        notes.in_period += 1;
         let Ok(query) = Query::read(message) else {
             return;
         };
@@ -87,6 +98,13 @@ impl Heard {
 
 /// So long after the last look nobody watches any more.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// How many questions are noted within a [`PERIOD`]. Noting one costs more than answering it,
+/// and batches are small for as long as the server keeps up.
+const PER_PERIOD: u64 = 10;
+
+/// The time that [`PER_PERIOD`] is for.
+const PERIOD: Duration = Duration::from_millis(10);
 
 /// So many names are noted.
 const MAX_NAMES: usize = 4096;
@@ -121,10 +139,25 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_names_is_bounded_and_leaves_those_asked_for_often() {
+    fn under_load_only_a_few_names_of_each_period_are_noted() {
         let (heard, now) = (Heard::default(), crate::clock::now());
         heard.watch(now, 1);
+        for now in [now, now + PERIOD] {
+            for _ in 0..1_000 {
+                heard.note(&query("a.example"), now);
+            }
+        }
+        assert_eq!(heard.watch(now, 1)[0].1, 2 * PER_PERIOD);
+    }
+
+    #[test]
+    fn a_flood_of_names_is_bounded_and_leaves_those_asked_for_often() {
+        let (heard, mut now) = (Heard::default(), crate::clock::now());
         for number in 0..3 * MAX_NAMES {
+            now += PERIOD / 4;
+            if number % 1_000 == 0 {
+                heard.watch(now, 1);
+            }
             heard.note(&query("often.example"), now);
             heard.note(&query(&format!("{number}.example")), now);
         }
