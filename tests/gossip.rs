@@ -17,6 +17,7 @@ mod members;
 mod moving;
 mod owners;
 mod partition;
+mod publish;
 mod reload;
 mod restart;
 mod rolling;

@@ -1,4 +1,5 @@
-//! Names of containers in the zones of BIND, Knot DNS and PowerDNS.
+//! Names of containers in the zones of BIND, Knot DNS and PowerDNS, and at mocks of the
+//! providers that speak HTTP.
 
 mod beside;
 mod command;
@@ -7,6 +8,11 @@ mod explain;
 mod faults;
 mod latency;
 mod mistakes;
+pub(crate) mod mock;
+mod once;
 mod peer;
 mod records;
-mod site;
+pub(crate) mod site;
+mod soak;
+mod tls;
+mod web;

@@ -188,7 +188,12 @@ fn every_example_of_the_documentation_is_valid() -> anyhow::Result<()> {
             };
             let ended = run(
                 &["check", name],
-                &[(name, &example), ("xfr.keys", KEYS), ("portolan.key", KEYS)],
+                &[
+                    (name, &example),
+                    ("xfr.keys", KEYS),
+                    ("portolan.key", KEYS),
+                    ("token", "example"),
+                ],
             )?;
             ensure!(
                 ended.code == Some(0),

@@ -1,12 +1,14 @@
 //! Corefiles: each is valid, and names nothing that cannot be reached.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::ensure;
 
 use super::files::deploy;
 use super::files::files_below;
-use crate::cli::site::run;
+use crate::cli::site::BINARY;
+use crate::cli::site::finish;
 
 #[test]
 fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
@@ -18,7 +20,11 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
     ensure!(files.len() >= 3, "{files:?}");
     files.push(Path::new(env!("CARGO_MANIFEST_DIR")).join("Corefile.example"));
     for file in files {
-        let ended = run(&["check", &file.display().to_string()], &[])?;
+        let mut command = Command::new("env");
+        command
+            .args(["CF_API_TOKEN=example", BINARY, "check"])
+            .arg(&file);
+        let ended = finish(command, "")?;
         ended.ensure_code(0)?;
         let warnings = ended.stderr.lines().filter(|line| {
             // Directories of a host that this is not.

@@ -15,6 +15,8 @@ use tempfile::TempDir;
 use super::site::PATIENCE;
 use super::site::binary;
 use super::site::on_hosts;
+use crate::publish::mock::Mock;
+use crate::publish::site::container;
 
 /// Names the server of the first release.
 const OLD_MEMBER: &str = "PORTOLAN_OLD_MEMBER";
@@ -55,7 +57,24 @@ fn hosts_are_upgraded_one_by_one_and_no_name_is_lost() -> anyhow::Result<()> {
     }
     // Without it, no container waits to be restarted.
     cluster.node_mut(0).settings.property("linger 500ms");
+    // Those of today publish meanwhile.
+    let host = cluster.node(0).place().clone();
+    let Some(mock) = host.enter(Mock::start)? else {
+        return Ok(());
+    };
+    cluster
+        .node_mut(0)
+        .settings
+        .directives
+        .push(mock.directive("webhook", ""));
+    cluster
+        .node(2)
+        .control()
+        .run(container("app", "app.example.org", "10.0.0.3"));
     cluster.start()?;
+    host.enter(|| mock.await_values("webhook", "app", "A 10.0.0.3"))?;
+    cluster.node(2).control().destroy("app");
+    host.enter(|| mock.await_values("webhook", "app", ""))?;
     for number in OLD {
         ensure!(program_of(cluster.node(number))? == fs::canonicalize(&old)?);
     }

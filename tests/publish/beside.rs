@@ -1,7 +1,6 @@
 //! Somebody else writes to the zone while names are published.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -10,9 +9,7 @@ use portolan_testkit::process::clock;
 use super::peer::Kind;
 use super::site::Publisher;
 use super::site::container;
-
-/// For so long both write to each server.
-const TIME: Duration = Duration::from_secs(10);
+use super::site::soak_time;
 
 /// The names that both want.
 const NAMES: u32 = 7;
@@ -29,7 +26,7 @@ fn records_of_somebody_who_writes_beside_us_stay_as_they_are() -> anyhow::Result
         let begin = clock();
         let mut theirs: BTreeMap<String, (&str, &str)> = BTreeMap::new();
         let mut rounds = 0_u32;
-        while begin.elapsed() < TIME {
+        while begin.elapsed() < soak_time(10) {
             // Containers want some of the names for a while, and somebody else others.
             let name = |number: u32| format!("n{}.example.org", number % NAMES);
             let id = |number: u32| format!("c{number}");

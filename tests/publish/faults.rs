@@ -112,7 +112,7 @@ fn pass(mut client: TcpStream, server: SocketAddr, fault: Fault, seen: &Seen) ->
 }
 
 /// Receives a message.
-fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
+pub(super) fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
     let mut message = vec![0; u16::from_be_bytes(length).into()];
@@ -121,7 +121,7 @@ fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
 }
 
 /// Sends a message.
-fn send(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
+pub(super) fn send(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_be_bytes(), message].concat())
 }

@@ -11,6 +11,7 @@ use portolan_testkit::process::Launch;
 use portolan_testkit::process::Process;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
+use portolan_testkit::tls::Identity;
 
 use crate::support::dig;
 use crate::support::needs;
@@ -81,10 +82,26 @@ impl Kind {
     pub(super) fn start_with(self, zone: &str) -> anyhow::Result<Peer> {
         let port = free_port();
         let launch = match self {
-            Self::Bind => bind(port),
+            Self::Bind => bind(port, "", ""),
             Self::Knot => knot(port),
             Self::PowerDns => power_dns(port),
         };
+        self.launch(launch, port, zone)
+    }
+
+    /// Starts BIND, which also speaks TLS at a port.
+    pub(super) fn bind_with_tls(identity: &Identity, tls_port: u16) -> anyhow::Result<Peer> {
+        let port = free_port();
+        let statement = "tls own { key-file \"key.pem\"; cert-file \"cert.pem\"; };";
+        let option = format!("listen-on port {tls_port} tls own {{ 127.0.0.1; }};");
+        let launch = bind(port, statement, &option)
+            .file("key.pem", &identity.key)
+            .file("cert.pem", &identity.certificate);
+        Self::Bind.launch(launch, port, ZONE)
+    }
+
+    /// Runs it, and waits until it has the zone.
+    fn launch(self, launch: Launch, port: u16, zone: &str) -> anyhow::Result<Peer> {
         let process = launch.file("zone.db", zone).start()?;
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let peer = Peer { process, addr };
@@ -154,10 +171,11 @@ impl Peer {
     }
 }
 
-/// BIND.
-fn bind(port: u16) -> Launch {
+/// BIND, with further statements and options.
+fn bind(port: u16, statements: &str, options: &str) -> Launch {
     let configuration = format!(
-        "options {{ directory \".\"; managed-keys-directory \".\"; pid-file none; \
+        "{statements} options {{ {options} \
+         directory \".\"; managed-keys-directory \".\"; pid-file none; \
          session-keyfile \"session.key\"; listen-on port {port} {{ 127.0.0.1; }}; \
          listen-on-v6 {{ none; }}; recursion no; dnssec-validation no; \
          transfer-message-size 512; allow-transfer {{ none; }}; }};\ncontrols {{ }};\n\

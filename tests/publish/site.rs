@@ -1,10 +1,14 @@
 //! A server with a fake engine that publishes at a peer.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::Launch;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
 
+use super::mock::TOKEN;
 use super::peer::SECRET;
 use crate::cli::site::Site;
 use crate::docker::fake::FakeEngine;
@@ -25,6 +29,34 @@ pub(super) fn key_file() -> String {
 // === impl Publisher ===
 
 impl Publisher {
+    /// Starts one with these `publish` directives and containers that run already. The file
+    /// `token` has the token of the mocks.
+    pub(super) fn with(
+        directives: &str,
+        containers: impl IntoIterator<Item = FakeContainer>,
+    ) -> anyhow::Result<Self> {
+        let engine = FakeEngine::apart()?;
+        for container in containers {
+            engine.control().run(container);
+        }
+        let site = Site::start_with(&block(&engine, directives), |launch, _| {
+            with_key(launch).file("token", TOKEN)
+        })?;
+        Ok(Self { site, engine })
+    }
+
+    /// Waits for a line of the log that has all these texts.
+    pub(super) fn await_line(&self, texts: &[&str]) -> anyhow::Result<()> {
+        eventually(|| {
+            let output = self.site.output();
+            let is_there = output
+                .lines()
+                .any(|line| texts.iter().all(|text| line.contains(text)));
+            anyhow::ensure!(is_there, "no {texts:?} in:\n{output}");
+            Ok(())
+        })
+    }
+
     /// Starts one that publishes at `server`, with further lines for `publish`. Names are
     /// gone as soon as their container is.
     pub(super) fn start(server: SocketAddr, lines: &str) -> anyhow::Result<Self> {
@@ -38,6 +70,12 @@ impl Publisher {
 
 /// A Corefile with `publish`, and lines for that.
 pub(super) fn corefile(engine: &FakeEngine, server: SocketAddr, lines: &str) -> String {
+    let lines = format!("owner home\nzone example.org\n{lines}");
+    block(engine, &format!("publish rfc2136 {server} {{\n{lines}\n}}"))
+}
+
+/// A Corefile with the containers of an engine, and further directives.
+pub(super) fn block(engine: &FakeEngine, directives: &str) -> String {
     format!(
         ".:@dns {{
     bind 127.0.0.1
@@ -48,11 +86,7 @@ pub(super) fn corefile(engine: &FakeEngine, server: SocketAddr, lines: &str) -> 
         host_ip 192.0.2.5
         linger 0s
     }}
-    publish rfc2136 {server} {{
-        owner home
-        zone example.org
-        {lines}
-    }}
+    {directives}
 }}
 ",
         engine.property()
@@ -65,6 +99,25 @@ pub(super) fn with_key(launch: Launch) -> Launch {
 }
 
 /// A container that wants a name published.
-pub(super) fn container(id: &str, name: &str, target: &str) -> FakeContainer {
+pub(crate) fn container(id: &str, name: &str, target: &str) -> FakeContainer {
     FakeContainer::new(id, "external-dns.io/hostname", name).with("external-dns.io/target", target)
+}
+
+/// Repeats a check until it holds, for a minute at most.
+pub(crate) fn eventually<T>(mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let begin = clock();
+    loop {
+        match check() {
+            Err(_) if begin.elapsed() < Duration::from_mins(1) => pause(Duration::from_millis(50)),
+            result => return result,
+        }
+    }
+}
+
+/// How long a test goes on: so many seconds, unless `just soak-publish` asks for more.
+pub(crate) fn soak_time(usual: u64) -> Duration {
+    let asked = std::env::var("PORTOLAN_SOAK_SECONDS")
+        .ok()
+        .and_then(|it| it.parse().ok());
+    Duration::from_secs(asked.unwrap_or(usual))
 }

@@ -6,6 +6,7 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
 use portolan_feed::Feed;
+use portolan_feed::Wishes;
 use portolan_table::Batch;
 use portolan_table::LayerId;
 use tokio::sync::Notify;
@@ -36,6 +37,8 @@ pub(crate) struct SharedLayer {
     pub(crate) derived: LayerFeed,
     /// The table, which is told what others say.
     pub(crate) table: mpsc::Sender<Batch>,
+    /// What its sources want other DNS servers to be told.
+    pub(crate) wishes: Wishes,
     /// How far the attachment has come.
     stage: Mutex<Stage>,
     /// Tells the cluster that it has come further.
@@ -70,6 +73,7 @@ impl Attachment {
             written,
             derived,
             table,
+            wishes: Wishes::default(),
             stage: Mutex::default(),
             changed,
         }))
@@ -79,6 +83,11 @@ impl Attachment {
     /// attachment that was published before.
     pub fn publish(&self) {
         self.0.advance(Stage::Published);
+    }
+
+    /// Where its sources note what they want other DNS servers to be told.
+    pub fn wishes(&self) -> Wishes {
+        self.0.wishes.clone()
     }
 
     /// Says that the first sync of all sources is over.

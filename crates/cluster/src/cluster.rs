@@ -6,6 +6,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use portolan_feed::Board;
 use portolan_table::Batch;
 use tokio::runtime::Builder;
 use tokio::runtime::Runtime;
@@ -77,6 +78,7 @@ impl Cluster {
             layers: Mutex::default(),
             changed: Arc::new(Notify::new()),
             versions: Versions::default(),
+            board: Board::default(),
             members: ArcSwap::default(),
         });
         let stop = CancellationToken::new();
@@ -164,6 +166,11 @@ impl Cluster {
     /// Where versions of zones are told to other members.
     pub fn versions(&self) -> Versions {
         self.shared.versions.clone()
+    }
+
+    /// Where publishers take turns with those of other members.
+    pub fn board(&self) -> Board {
+        self.shared.board.clone()
     }
 
     /// Who there is, this member first.

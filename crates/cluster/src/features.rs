@@ -23,6 +23,8 @@ pub(crate) struct Features {
     pub(crate) derived: bool,
     /// Messages about versions of zones.
     pub(crate) zones: bool,
+    /// Messages about what is to be published.
+    pub(crate) wishes: bool,
 }
 
 /// Stands for [`Features::standby`].
@@ -33,6 +35,9 @@ const DERIVED_NAMES: u8 = 2;
 
 /// Stands for [`Features::zones`] in metadata.
 const ZONES: u8 = 3;
+
+/// Stands for [`Features::wishes`] in metadata.
+const WISHES: u8 = 4;
 
 /// Marks a source of derived names in its number: members count their sources from one.
 pub(crate) const DERIVED: u64 = 1 << 40;
@@ -45,6 +50,7 @@ impl Features {
         standby: true,
         derived: true,
         zones: true,
+        wishes: true,
     };
 
     /// What a member says in its metadata.
@@ -53,6 +59,7 @@ impl Features {
             standby: metadata.contains(&STANDBY),
             derived: metadata.contains(&DERIVED_NAMES),
             zones: metadata.contains(&ZONES),
+            wishes: metadata.contains(&WISHES),
         }
     }
 
@@ -62,6 +69,7 @@ impl Features {
             (self.standby, STANDBY),
             (self.derived, DERIVED_NAMES),
             (self.zones, ZONES),
+            (self.wishes, WISHES),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
@@ -72,6 +80,7 @@ impl Features {
         (self.standby || !other.standby)
             && (self.derived || !other.derived)
             && (self.zones || !other.zones)
+            && (self.wishes || !other.wishes)
     }
 
     /// What both members understand.
@@ -80,6 +89,7 @@ impl Features {
             standby: self.standby && other.standby,
             derived: self.derived && other.derived,
             zones: self.zones && other.zones,
+            wishes: self.wishes && other.wishes,
         }
     }
 
@@ -88,7 +98,7 @@ impl Features {
         Self {
             standby: self.standby || source.rows.iter().any(is_standby),
             derived: self.derived || is_derived(key),
-            zones: self.zones,
+            ..self
         }
     }
 

@@ -26,6 +26,8 @@ pub(crate) struct Joiner {
     rng: StdRng,
     /// Addresses of seeds.
     seeds: Vec<SocketAddr>,
+    /// Those of them that a member was ever found at.
+    met: BTreeSet<SocketAddr>,
     /// Members that were there, by address.
     remembered: BTreeMap<SocketAddr, Remembered>,
     /// Members that said good-bye, and may still be listed for a moment.
@@ -90,6 +92,7 @@ impl Joiner {
             own,
             rng: StdRng::seed_from_u64(seed),
             seeds: Vec::new(),
+            met: BTreeSet::new(),
             remembered: BTreeMap::new(),
             left: VecDeque::new(),
             heard: BTreeMap::new(),
@@ -109,6 +112,19 @@ impl Joiner {
     /// The addresses of the seeds are these.
     pub(crate) fn set_seeds(&mut self, addresses: Vec<SocketAddr>) {
         self.seeds = addresses;
+    }
+
+    /// Whether a member was found at each address of the seeds, at some time that this was asked.
+    /// There have to be addresses for `count` seeds.
+    pub(crate) fn has_met_seeds(&mut self, count: usize) -> bool {
+        let is_met = |it: &&SocketAddr| {
+            **it == self.own
+                || self.met.contains(it)
+                || self.led.contains_key(it)
+                || self.remembered.contains_key(it)
+        };
+        self.met = self.seeds.iter().filter(is_met).copied().collect();
+        self.seeds.len() >= count && self.seeds.iter().all(|seed| self.met.contains(seed))
     }
 
     /// A member is there.

@@ -51,6 +51,7 @@ use rand::rngs::SmallRng;
 use self::gone::Gone;
 use self::member::Member;
 use self::own::OwnSet;
+use self::statements::Statements;
 use crate::config::Rules;
 use crate::member::MemberId;
 use crate::wire::Assertion;
@@ -69,6 +70,7 @@ mod rounds;
 mod send;
 mod serve;
 mod set;
+mod statements;
 
 pub(crate) use model::Actions;
 pub(crate) use model::LocalChange;
@@ -77,6 +79,7 @@ pub(crate) use model::RemoteChange;
 pub(crate) use model::Send;
 pub(crate) use model::View;
 pub(crate) use model::Withdrawal;
+pub(crate) use statements::MISSED;
 
 /// Largest gossip message, in octets: with memberlist's and AES's own it fits
 /// a datagram of 1,380.
@@ -105,6 +108,8 @@ pub(crate) struct Ledger {
     /// How many of them there was no room for, and how many there may be, as
     /// last told.
     unshared: (usize, usize),
+    /// What members say to publishers.
+    statements: Statements,
     /// Our heartbeat.
     beat: u64,
     /// Whether we said good-bye.
@@ -137,6 +142,7 @@ impl Ledger {
     pub(crate) fn new(me: MemberId, rules: Rules, seed: u64, now: Instant) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self {
+            statements: Statements::new(&me),
             me,
             address: None,
             own: OwnSet::new(&rules),
@@ -231,6 +237,7 @@ impl Ledger {
         self.tell_unshared(&mut actions);
         self.flush(now, &mut actions);
         if before.allowed_zones != self.rules.allowed_zones {
+            self.statements.forget();
             for (id, member) in &self.members {
                 serve::look_again(id, member, &before, &self.rules, &mut actions);
             }

@@ -20,7 +20,8 @@
 //! and [`discovery`] find members; [`task`] joins them, on a runtime of its
 //! own that no query waits for.
 //!
-//! Beside records, members tell each other which [`versions`] of zones they have.
+//! Beside records, members tell each other which [`versions`] of zones they have, and
+//! what they want other DNS servers to be told.
 //!
 //! The crate does not know Docker, what is in a zone or how the table answers.
 

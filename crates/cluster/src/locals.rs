@@ -70,7 +70,7 @@ impl Locals {
 }
 
 /// What a source is, for people elsewhere.
-fn origin(source: &Source) -> String {
+pub(crate) fn origin(source: &Source) -> String {
     match source {
         Source::Container { id, name, .. } => {
             let short = id.get(..12).unwrap_or(id);

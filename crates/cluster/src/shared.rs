@@ -6,6 +6,7 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
 use arc_swap::ArcSwap;
+use portolan_feed::Board;
 use thiserror::Error;
 use tokio::sync::Notify;
 
@@ -23,6 +24,8 @@ pub(crate) struct Shared {
     pub(crate) changed: Arc<Notify>,
     /// Versions of zones.
     pub(crate) versions: Versions,
+    /// What publishers offer, and are told.
+    pub(crate) board: Board,
     /// Who there is.
     pub(crate) members: ArcSwap<Vec<Member>>,
 }

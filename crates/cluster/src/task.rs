@@ -49,11 +49,13 @@ use joining::hear;
 use outgoing::Published;
 use start::QUIET;
 use start::Start;
+use wishes::Wished;
 
 mod joining;
 mod moving;
 mod outgoing;
 mod start;
+mod wishes;
 
 /// The task.
 pub(crate) struct ClusterTask {
@@ -87,6 +89,8 @@ pub(crate) struct ClusterTask {
     known: Vec<Arc<SharedLayer>>,
     /// The layer whose sources are ours.
     published: Option<Published>,
+    /// What they want other DNS servers to be told.
+    wished: Wished,
     /// Whom to join.
     joiner: Joiner,
     /// How attempts to join went.
@@ -185,6 +189,7 @@ impl ClusterTask {
             namesakes: Namesakes::default(),
             known: Vec::new(),
             published: None,
+            wished: Wished::new(),
             joiner: Joiner::new(advertised.address, rand::random()),
             advertised,
             config,
@@ -221,6 +226,7 @@ impl ClusterTask {
         let mut roster = tokio::time::interval(ROSTER);
         let without_seeds = self.settings.borrow().seeds.is_empty();
         self.set_discovery(without_seeds);
+        let mut offers = self.shared.board.offers.subscribe();
         let mut round = Instant::now();
         self.show();
         loop {
@@ -231,6 +237,8 @@ impl ClusterTask {
                 () = self.shared.changed.notified() => self.look_at_layers().await,
                 () = self.shared.versions.changed() => self.tell_versions(true).await,
                 Ok(()) = self.settings.changed() => self.on_settings().await,
+                () = self.wished.changed() => self.stirred = true,
+                Ok(()) = offers.changed() => self.stirred = true,
                 _ = roster.tick() => self.on_roster().await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.joins.recv() => self.on_join(&joined),
@@ -248,6 +256,7 @@ impl ClusterTask {
                 self.perform(actions).await;
             }
             if self.stirred && self.shown.elapsed() >= SHOW {
+                self.share_wishes().await;
                 self.show();
             }
             self.note_start().await;

@@ -41,7 +41,7 @@ pub(crate) fn check(row: &Row, zones: &[Name]) -> Result<(), &'static str> {
 }
 
 /// Whether a name is one that hosts have, or a wildcard below one.
-fn check_name(name: &Name) -> Result<(), &'static str> {
+pub(crate) fn check_name(name: &Name) -> Result<(), &'static str> {
     let mut labels = name.labels();
     let Some(first) = labels.next() else {
         return Err("the root as a name");

@@ -16,6 +16,8 @@
 
 use std::sync::Arc;
 
+use portolan_feed::Offers;
+use portolan_feed::Wanted;
 use portolan_proto::Rdata;
 use portolan_table::Row;
 
@@ -67,6 +69,10 @@ pub(crate) enum Message {
     Restarted(Restarted),
     /// Which versions of zones a member has.
     Zones(Zones),
+    /// Asks for a statement.
+    Inquiry(Inquiry),
+    /// What a member wants published.
+    Statement(Statement),
 }
 
 /// Where a set is: the higher is the newer.
@@ -187,6 +193,32 @@ pub(crate) struct Zones {
     pub(crate) versions: Vec<ZoneVersion>,
 }
 
+/// Asks a member for its statement, now and whenever it changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Inquiry {
+    /// Who asks.
+    pub(crate) from: MemberId,
+    /// The version that is at hand; 0 for none.
+    pub(crate) have: u64,
+}
+
+/// All that a member has to say to publishers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Statement {
+    /// The member.
+    pub(crate) from: MemberId,
+    /// The higher is the newer.
+    pub(crate) version: u64,
+    /// Whether this is all that its sources want.
+    pub(crate) is_complete: bool,
+    /// A member that it has seen fail, which one that started later cannot know.
+    pub(crate) missing: Option<MemberId>,
+    /// The jobs that it could do.
+    pub(crate) offers: Offers,
+    /// What its sources want. They are read as sources of another member.
+    pub(crate) wanted: Arc<Wanted>,
+}
+
 /// The kinds, as they stand on the wire.
 mod kind {
     /// [`Delta`](super::Delta).
@@ -203,6 +235,10 @@ mod kind {
     pub(super) const RESTARTED: u8 = 6;
     /// [`Zones`](super::Zones). Members say whether they understand it.
     pub(super) const ZONES: u8 = 7;
+    /// [`Inquiry`](super::Inquiry). The same goes for it.
+    pub(super) const INQUIRY: u8 = 8;
+    /// [`Statement`](super::Statement). The same goes for it.
+    pub(super) const STATEMENT: u8 = 9;
 }
 
 /// The kinds of changes, as they stand on the wire.

@@ -81,9 +81,9 @@ impl Hash {
         let publishers = blocks.iter().flat_map(|block| &block.publish);
         let secrets = publishers.map(|publish| {
             let key = publish.key.as_ref().map(|key| &key.key);
-            (key, &publish.adopt_key)
+            (key, &publish.adopt_key, &publish.token)
         });
-        for secret in secrets.filter(|(key, adopted)| key.is_some() || adopted.is_some()) {
+        for secret in secrets.filter(|secret| !matches!(secret, (None, None, None))) {
             self.mark(b'P');
             self.0.update(PROCESS_KEY.hash_one(secret).to_be_bytes());
         }

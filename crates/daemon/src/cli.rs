@@ -204,6 +204,15 @@ pub(crate) struct RecordsArgs {
 /// What is asked of publishers.
 #[derive(Debug, clap::Args)]
 pub(crate) struct PublishArgs {
+    /// Read the containers, bring the zones in line once, and end; no server is asked
+    #[arg(long, group = "alone", conflicts_with_all = ["at", "json"])]
+    pub(crate) once: bool,
+    /// Delete all records that are ours, and end; stop the server first
+    #[arg(long, group = "alone", conflicts_with_all = ["at", "json"])]
+    pub(crate) withdraw: bool,
+    /// With --once or --withdraw: say what would be done, and do nothing
+    #[arg(long, requires = "alone")]
+    pub(crate) dry_run: bool,
     /// What to do; list the names if nothing is said.
     #[command(subcommand)]
     pub(crate) action: Option<PublishAction>,

@@ -25,6 +25,7 @@ mod load;
 mod members;
 mod memory;
 mod network;
+mod once;
 mod parts;
 mod pipeline;
 mod place;
@@ -117,6 +118,9 @@ pub fn main() -> ExitCode {
         Some(Command::Completions { shell }) => {
             print(completions::script(*shell).trim_end());
             ExitCode::SUCCESS
+        }
+        Some(Command::Publish(args)) if args.once || args.withdraw => {
+            once::publish(&cli.options, args)
         }
         Some(Command::Publish(args)) => publish::publish(&cli.options, args),
         Some(Command::Version) => {

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock};
-use portolan_feed::{Wanted, Wishes};
-use portolan_publish::{Families, Publisher, Reports};
+use portolan_feed::{Board, Wanted, Wishes};
+use portolan_publish::{Ending, Families, Provider, Publisher, Reports};
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
 use prometheus::Registry;
@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::translate::{provider, translated};
+use self::translate::{job, rfc2136, translated, web};
 use crate::flush::Caches;
 use crate::source::Source;
 
@@ -57,6 +57,8 @@ pub(crate) struct Planned {
     layer: LayerId,
     /// What that wants.
     wishes: Wishes,
+    /// Where it takes turns with other members, in a cluster.
+    board: Option<Board>,
     /// Whether each source of its block has said what it has.
     complete: Vec<watch::Receiver<bool>>,
 }
@@ -92,14 +94,15 @@ pub(crate) fn planned<'a>(
     let complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
     let wanting = sources
         .iter()
-        .find_map(|source| Some((source.layer, source.wishes()?)));
-    let Some((layer, wishes)) = wanting else {
+        .find_map(|source| Some((source.layer, source.wishes()?, source.board())));
+    let Some((layer, wishes, board)) = wanting else {
         return Vec::new();
     };
     let publishers = block.publish.iter().map(|publish: &Located<_>| Planned {
         directive: publish.value.clone(),
         layer,
         wishes: wishes.clone(),
+        board: board.cloned(),
         complete: complete.clone(),
     });
     publishers.collect()
@@ -152,12 +155,47 @@ impl Publishers {
             over.send_replace(true);
         });
         for planned in new {
-            running.extend(self.start(planned, is_over.clone()));
+            let is_over = is_over.clone();
+            running.extend(match web(&planned.directive, &self.0.tasks) {
+                Some(web) => self.start(web, planned, is_over),
+                None => self.start(rfc2136(&planned.directive), planned, is_over),
+            });
         }
     }
 
-    /// Starts one once those before it are over.
-    fn start(&self, planned: Planned, mut is_over: watch::Receiver<bool>) -> Option<Running> {
+    /// Runs one cycle of a publisher. Without wishes it withdraws all that is ours.
+    pub(crate) async fn once(
+        &self,
+        directive: &config::Publish,
+        wishes: Option<&Wishes>,
+    ) -> Ending {
+        match web(directive, &self.0.tasks) {
+            Some(web) => Box::pin(self.once_at(web, directive, wishes)).await,
+            None => Box::pin(self.once_at(rfc2136(directive), directive, wishes)).await,
+        }
+    }
+
+    /// Does that at a provider.
+    async fn once_at(
+        &self,
+        provider: impl Provider,
+        directive: &config::Publish,
+        wishes: Option<&Wishes>,
+    ) -> Ending {
+        match self.publisher(provider, directive, &wishes.cloned().unwrap_or_default()) {
+            Some(publisher) if wishes.is_some() => publisher.once().await,
+            Some(publisher) => publisher.withdraw().await,
+            None => Ending::Failed,
+        }
+    }
+
+    /// A publisher that has not begun.
+    fn publisher<P: Provider>(
+        &self,
+        provider: P,
+        directive: &config::Publish,
+        wishes: &Wishes,
+    ) -> Option<Publisher<P>> {
         let families = self.0.families.get_or_init(|| {
             let families = Families::register(&self.0.registry);
             // Names of figures are ours: a test shows that they differ.
@@ -165,21 +203,35 @@ impl Publishers {
                 .inspect_err(|error| tracing::error!(plugin = "publish", %error, "no figures"))
                 .ok()
         });
-        let Planned {
-            directive,
-            layer,
-            wishes,
-            mut complete,
-        } = planned;
         let caches = self.0.caches.clone();
-        let publisher = Publisher::new(
-            translated(&directive),
-            provider(&directive),
+        Some(Publisher::new(
+            translated(directive),
+            provider,
             wishes.listen(),
             self.0.reports.clone(),
             families.clone()?,
             Box::new(move |zone, names| caches.forget(zone, names)),
-        );
+        ))
+    }
+
+    /// Starts one once those before it are over.
+    fn start(
+        &self,
+        provider: impl Provider,
+        planned: Planned,
+        mut is_over: watch::Receiver<bool>,
+    ) -> Option<Running> {
+        let Planned {
+            directive,
+            layer,
+            wishes,
+            board,
+            mut complete,
+        } = planned;
+        let mut publisher = self.publisher(provider, &directive, &wishes)?;
+        if let Some(board) = board {
+            publisher.join(board, &job(&directive));
+        }
         let wanted = wishes.listen();
         let (confirmed, confirmations) = watch::channel(0);
         let stop = self.0.stop.child_token();
@@ -220,15 +272,14 @@ impl Publishers {
             .is_some()
     }
 
-    /// Whether each publisher has seen all its zones as they should be.
+    /// Whether each publisher has seen all its zones as they should be, or stands by.
     fn are_ready(&self) -> bool {
         let reports = self.0.reports.all();
         let is_ready = |running: &Running| {
             let name = running.directive.name.as_str();
-            running.directive.zones.iter().all(|zone| {
-                let report = reports.get(&(name.into(), zone.clone()));
-                report.is_some_and(|report| report.success.is_some())
-            })
+            let mut own = reports.iter().filter(|((it, _), _)| **it == *name);
+            own.clone().count() >= running.directive.zones.len().max(1)
+                && own.all(|(_, it)| it.success.is_some() || it.elsewhere.is_some())
         };
         self.lock().iter().all(is_ready)
     }

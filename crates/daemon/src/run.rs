@@ -98,14 +98,7 @@ fn try_serve(options: &Options) -> anyhow::Result<ExitCode> {
     if let Some(descent) = &descent {
         descent.forbid_gain()?;
     }
-    let log = log::init(log::LogConfig {
-        format: match options.log_format {
-            LogFormat::Json => log::LogFormat::Json,
-            LogFormat::Text => log::LogFormat::Text,
-        },
-        debug: debug(&loaded.config),
-        quiet: options.quiet,
-    })?;
+    let log = start_log(options, &loaded.config)?;
     let yielding = Yielding::default();
     let control = runtime("control", 1)
         .on_thread_start(yielding.started())
@@ -133,6 +126,30 @@ fn try_serve(options: &Options) -> anyhow::Result<ExitCode> {
     code
 }
 
+/// Starts the log.
+pub(crate) fn start_log(options: &Options, config: &Config) -> anyhow::Result<LogGuard> {
+    Ok(log::init(log::LogConfig {
+        format: match options.log_format {
+            LogFormat::Json => log::LogFormat::Json,
+            LogFormat::Text => log::LogFormat::Text,
+        },
+        debug: debug(config),
+        quiet: options.quiet,
+    })?)
+}
+
+/// The metrics of the process.
+pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<Metrics> {
+    Ok(Metrics::new(
+        &BuildInfo {
+            version: version::VERSION.to_owned(),
+            revision: version::REVISION.to_owned(),
+            compiler: version::COMPILER.to_owned(),
+        },
+        log.dropped_lines(),
+    )?)
+}
+
 /// A runtime with named threads.
 fn runtime(name: &str, threads: usize) -> Builder {
     let mut builder = Builder::new_multi_thread();
@@ -155,14 +172,7 @@ impl Supervisor {
         descent: Option<Descent>,
         queries: &Runtime,
     ) -> anyhow::Result<Self> {
-        let metrics = Metrics::new(
-            &BuildInfo {
-                version: version::VERSION.to_owned(),
-                revision: version::REVISION.to_owned(),
-                compiler: version::COMPILER.to_owned(),
-            },
-            log.dropped_lines(),
-        )?;
+        let metrics = metrics(&log)?;
         let stacktrace = Arc::new(AtomicBool::new(false));
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
         let readiness = Readiness::default();
@@ -432,7 +442,7 @@ fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
 }
 
 /// Logs what the configuration has that is legal and likely not meant.
-fn warn(loaded: &Loaded) {
+pub(crate) fn warn(loaded: &Loaded) {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }

@@ -17,6 +17,8 @@ pub struct Families {
     pub(crate) containers: IntGaugeVec,
     /// Events received.
     pub(crate) events: IntCounterVec,
+    /// The same under the name that external-dns-docker has for it.
+    pub(crate) former_events: IntCounter,
     /// Connections that replaced a lost one.
     pub(crate) reconnects: IntCounter,
     /// Connects, lists and inspects that failed.
@@ -56,6 +58,10 @@ impl Families {
                 Opts::new("portolan_docker_events_total", "Container events received."),
                 &["endpoint", "action"],
             )?,
+            former_events: IntCounter::new(
+                "external_dns_docker_docker_events_total",
+                "As portolan_docker_events_total, of all engines.",
+            )?,
             reconnects: IntCounter::new(
                 "portolan_docker_reconnects_total",
                 "Connections to a Docker Engine that replaced a lost one.",
@@ -90,6 +96,7 @@ impl Families {
         registry.register(Box::new(families.last_sync.clone()))?;
         registry.register(Box::new(families.names.clone()))?;
         registry.register(Box::new(families.mislabeled.clone()))?;
+        registry.register(Box::new(families.former_events.clone()))?;
         Ok(families)
     }
 }

@@ -171,6 +171,14 @@ impl Outlet {
             ),
             Notice::BadLabels { name, problems } => {
                 self.metrics.invalid_names.inc_by(problems.count);
+                if problems
+                    .shown
+                    .iter()
+                    .any(|it| it.contains("external-dns.io/"))
+                {
+                    // Filters that were written for external-dns-docker look for these words.
+                    tracing::warn!(plugin = "publish", container = %shown(&name), "container has invalid labels of external-dns");
+                }
                 tracing::warn!(
                     plugin = "docker-cluster",
                     endpoint,
@@ -231,6 +239,7 @@ impl Outlet {
 
     /// Counts an event.
     pub(crate) fn count_event(&self, action: Action) {
+        self.metrics.former_events.inc();
         self.metrics
             .events
             .with_label_values(&[self.endpoint.as_str(), action.as_str()])

@@ -148,6 +148,7 @@ impl Records {
                 name: record.name.clone(),
                 data: data.into_iter().filter(is_asked_for).collect(),
                 ttl: record.ttl,
+                proxied: published.proxied,
                 publishers: published.publishers.clone(),
             }
         });
@@ -159,6 +160,7 @@ impl Records {
             name,
             data: self.data(host_ips),
             ttl: self.ttl,
+            proxied: published.proxied,
             publishers: published.publishers.clone(),
         });
         named.chain(others).collect()

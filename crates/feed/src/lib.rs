@@ -9,15 +9,20 @@
 //! that it was told of and those that there are.
 //!
 //! [`Wishes`] are what sources want other DNS servers to be told, beside what is answered
-//! here.
+//! here. A [`Board`] has those of other members, and says which member publishes them.
 //!
 //! The crate knows no clock, no task and nobody who listens.
 
 #![forbid(unsafe_code)]
 
+mod board;
 mod feed;
 mod wishes;
 
+pub use board::Board;
+pub use board::Offers;
+pub use board::Others;
+pub use board::Turn;
 pub use feed::Feed;
 pub use feed::Listener;
 pub use wishes::Wanted;

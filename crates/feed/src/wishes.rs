@@ -17,6 +17,8 @@ pub struct Wish {
     pub data: Vec<Rdata>,
     /// TTL in seconds, if the source has one.
     pub ttl: Option<u32>,
+    /// Whether Cloudflare is to proxy it, if the source says so.
+    pub proxied: Option<bool>,
     /// The publishers that it is for, by name; none for all.
     pub publishers: Vec<Arc<str>>,
 }
@@ -66,6 +68,7 @@ mod tests {
             name: name.parse().unwrap(),
             data: vec![Rdata::A([192, 0, 2, 1].into())],
             ttl: None,
+            proxied: None,
             publishers: Vec::new(),
         };
         let source = |path: &str| Source::HostsFile(path.into());

@@ -7,7 +7,6 @@ use std::hash::Hasher as _;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_proto::Rcode;
 use tokio::time::Instant;
 
 use crate::plan::Change;
@@ -44,7 +43,7 @@ enum Event {
     /// It is deleted.
     Deleted,
     /// The server refuses to do this, with values of this hash.
-    Refused(Rcode, Op, u64),
+    Refused(String, Op, u64),
 }
 
 /// How long a name is left alone.
@@ -105,9 +104,14 @@ impl History {
     }
 
     /// Notes that a change was refused.
-    pub(crate) fn refused(&mut self, change: &Change, rcode: Rcode, now: Instant) {
-        let event = Event::Refused(rcode, change.op(), sum(change));
+    pub(crate) fn refused(&mut self, change: &Change, answer: String, now: Instant) {
+        let event = Event::Refused(answer, change.op(), sum(change));
         self.note(&change.name, event, now);
+    }
+
+    /// Forgets what happened to a name: whether its last change was made is not known.
+    pub(crate) fn forget(&mut self, name: &Name) {
+        self.past.remove(name);
     }
 
     /// Notes what happened to a name.
@@ -126,9 +130,9 @@ impl Past {
     fn keeps(&self, change: &Change) -> Option<Kept> {
         let is_deletion = change.op() == Op::Delete;
         let (state, why) = match &self.event {
-            Event::Refused(rcode, op, values) if (*op, *values) == (change.op(), sum(change)) => (
+            Event::Refused(answer, op, values) if (*op, *values) == (change.op(), sum(change)) => (
                 State::Refused,
-                format!("the server answers {rcode} to its change: it is tried once an hour"),
+                format!("the server refuses its change ({answer}): it is tried once an hour"),
             ),
             Event::Deleted if is_deletion && self.count >= DELETIONS => (
                 State::Contested,
@@ -229,7 +233,11 @@ mod tests {
     fn what_is_refused_is_tried_once_an_hour() {
         let (mut history, now) = (History::default(), Instant::now());
         let refuse = |history: &mut History, wanted, there| {
-            history.refused(&planned(wanted, there).changes[0], Rcode::REFUSED, now);
+            history.refused(
+                &planned(wanted, there).changes[0],
+                "REFUSED".to_owned(),
+                now,
+            );
         };
         refuse(&mut history, "A 1", "");
         assert_eq!(attempt(&mut history, "A 1", "", now), Some(State::Refused));

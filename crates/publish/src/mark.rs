@@ -16,15 +16,14 @@ pub use sealed::SealError;
 /// The types that are published.
 pub(crate) const PUBLISHED: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
 
-/// The labels before the marks of each.
-const LABELS: [(Rtype, &[u8]); 3] = [
-    (Rtype::A, b"_portolan-a"),
-    (Rtype::AAAA, b"_portolan-aaaa"),
-    (Rtype::CNAME, b"_portolan-cname"),
-];
-
-/// Stands for `*` in the names of marks: a wildcard in the middle of a name is none.
-pub(crate) const WILDCARD: &[u8] = b"_any";
+/// Where we have our marks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Places {
+    /// The label before the marks of each type.
+    labels: [(Rtype, String); 3],
+    /// Stands for `*` in the names of marks: a wildcard in the middle of a name is none.
+    wildcard: String,
+}
 
 /// Where another program has its marks, and whose are taken over.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,34 +52,6 @@ pub struct Affixes {
     pub suffix: String,
     /// In the place of `*`.
     pub wildcard: String,
-}
-
-/// Where we have the mark of a name and type; none if that name would be too long.
-pub fn place(name: &Name, rtype: Rtype) -> Option<Name> {
-    let (_, label) = LABELS.iter().find(|(known, _)| *known == rtype)?;
-    let mut wire = Vec::with_capacity(label.len() + name.as_wire().len() + 4);
-    push(label, &mut wire);
-    match name.is_wildcard() {
-        true => {
-            push(WILDCARD, &mut wire);
-            wire.extend_from_slice(name.as_wire().get(2..)?);
-        }
-        false => wire.extend_from_slice(name.as_wire()),
-    }
-    Name::from_wire(&wire).ok()
-}
-
-/// The name and type that a mark of ours would be of.
-pub(crate) fn marked(place: &Name) -> Option<(Name, Rtype)> {
-    let label = place.labels().next()?;
-    let (rtype, _) = LABELS.iter().find(|(_, known)| *known == label)?;
-    let name = place.parent()?;
-    let is_wildcard = name.labels().next()? == WILDCARD;
-    let name = match is_wildcard {
-        true => name.parent()?.wildcard_child()?,
-        false => name,
-    };
-    Some((name, *rtype))
 }
 
 /// The text of our marks.
@@ -130,6 +101,52 @@ pub(crate) fn rdata(text: &str) -> Vec<u8> {
 fn push(string: &[u8], out: &mut Vec<u8>) {
     out.push(u8::try_from(string.len()).unwrap_or_default());
     out.extend_from_slice(string);
+}
+
+// === impl Places ===
+
+impl Places {
+    /// Marks below a `label`, in which `%{record_type}` stands for the type.
+    pub fn new(label: &str, wildcard: &str) -> Self {
+        let label = |rtype: Rtype| label.replace(TYPE, &rtype.to_string().to_ascii_lowercase());
+        Self {
+            labels: PUBLISHED.map(|rtype| (rtype, label(rtype))),
+            wildcard: wildcard.to_owned(),
+        }
+    }
+
+    /// Where the mark of a name and type is; none if that name would be too long, or that of a
+    /// wildcard's mark.
+    pub(crate) fn of(&self, name: &Name, rtype: Rtype) -> Option<Name> {
+        let (_, label) = self.labels.iter().find(|(known, _)| *known == rtype)?;
+        let mut wire = Vec::with_capacity(label.len() + name.as_wire().len() + 4);
+        push(label.as_bytes(), &mut wire);
+        match name.labels().next()? {
+            b"*" => {
+                push(self.wildcard.as_bytes(), &mut wire);
+                wire.extend_from_slice(name.as_wire().get(2..)?);
+            }
+            first if first == self.wildcard.as_bytes() => return None,
+            _ => wire.extend_from_slice(name.as_wire()),
+        }
+        Name::from_wire(&wire).ok()
+    }
+
+    /// The name and type that a mark would be of.
+    pub(crate) fn marked(&self, place: &Name) -> Option<(Name, Rtype)> {
+        let label = place.labels().next()?;
+        let (rtype, _) = self
+            .labels
+            .iter()
+            .find(|(_, known)| known.as_bytes() == label)?;
+        let name = place.parent()?;
+        let is_wildcard = name.labels().next()? == self.wildcard.as_bytes();
+        let name = match is_wildcard {
+            true => name.parent()?.wildcard_child()?,
+            false => name,
+        };
+        Some((name, *rtype))
+    }
 }
 
 // === impl Program ===

@@ -27,6 +27,8 @@ pub struct Families {
     pub(crate) success: IntGaugeVec,
     /// `portolan_publish_failures`
     pub(crate) failures: IntGaugeVec,
+    /// `portolan_publish_active`
+    pub(crate) active: IntGaugeVec,
     /// The same under the names that external-dns-docker has for it.
     pub(crate) former: Former,
 }
@@ -96,6 +98,11 @@ impl Families {
             failures: gauge(
                 "portolan_publish_failures",
                 "Failures one after the other, of the zone that has most.",
+                &["publisher"],
+            )?,
+            active: gauge(
+                "portolan_publish_active",
+                "Whether this server publishes, and not another member of its cluster.",
                 &["publisher"],
             )?,
             former: Former {

@@ -25,6 +25,7 @@ use portolan_zone::Zone;
 
 use crate::mark;
 use crate::mark::Adopted;
+use crate::mark::Places;
 use crate::mark::Seal;
 use crate::provider::Questions;
 
@@ -37,6 +38,25 @@ pub use scope::Scope;
 use goal::Goals;
 use judge::Judge;
 use nodes::Nodes;
+
+/// What is in a zone.
+pub trait Content {
+    /// The name that all others are below.
+    fn apex(&self) -> &Name;
+
+    /// All RRsets with their owners.
+    fn rrsets(&self) -> Box<dyn Iterator<Item = (Name, RrsetRef<'_>)> + '_>;
+
+    /// Whether Cloudflare proxies an RRset.
+    fn is_proxied(&self, _name: &Name, _rtype: Rtype) -> bool {
+        false
+    }
+
+    /// Whether the provider takes care of a name.
+    fn takes(&self, _name: &Name) -> bool {
+        true
+    }
+}
 
 /// What is to change, and what is left alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,6 +88,8 @@ pub struct Change {
 pub struct Part {
     /// Its type.
     pub rtype: Rtype,
+    /// Where its mark belongs.
+    pub place: Option<Name>,
     /// What is there.
     pub before: Option<Set>,
     /// The mark that says that it is ours; none if there is none yet.
@@ -83,8 +105,10 @@ pub struct Part {
 pub struct Set {
     /// TTL in seconds.
     pub ttl: u32,
-    /// The values.
-    pub data: BTreeSet<Rdata>,
+    /// Whether Cloudflare proxies it.
+    pub is_proxied: bool,
+    /// The values, in ascending order.
+    pub data: Vec<Rdata>,
 }
 
 /// The TXT RRset of a mark, as it is in the zone.
@@ -133,7 +157,7 @@ pub enum State {
     Outside,
     /// Its addresses are not for others.
     Private,
-    /// It has no address yet.
+    /// It has no address yet, or a member that may want it is missing.
     Waiting,
     /// It would be deleted together with many others.
     Held,
@@ -164,6 +188,14 @@ pub struct Settings {
     pub ttl: u32,
     /// The least TTL.
     pub min_ttl: u32,
+    /// The greatest TTL.
+    pub max_ttl: u32,
+    /// The names that are proxied unless a source says otherwise; `None` without a proxy.
+    pub proxied: Option<Vec<Domain>>,
+    /// What says that a record is ours.
+    pub ownership: Ownership,
+    /// Where marks are.
+    pub places: Places,
     /// Whether a zone may be an alias itself.
     pub has_apex_alias: bool,
     /// How much may be deleted at a time.
@@ -172,6 +204,17 @@ pub struct Settings {
     pub adopt: Vec<Adopted>,
     /// What marks that are taken over may be encrypted with.
     pub seal: Option<Seal>,
+}
+
+/// What says that a record is ours.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ownership {
+    /// A TXT record.
+    Txt,
+    /// Its comment.
+    Comment,
+    /// Only the memory of this process.
+    None,
 }
 
 /// Which changes are made.
@@ -201,40 +244,36 @@ const FEW: usize = 5;
 /// What has to change in a zone.
 pub fn plan<'w>(
     wishes: impl IntoIterator<Item = &'w Wish>,
-    zone: &Zone,
+    zone: &dyn Content,
     settings: &Settings,
 ) -> Plan {
     let nodes = Nodes::of(zone, settings);
-    let mut goals = Goals::of(wishes, zone.apex(), settings);
     let judge = Judge {
         nodes: &nodes,
         settings,
     };
-    let mut plan = Plan {
-        kept: std::mem::take(&mut goals.kept),
-        ..Plan::default()
-    };
-    let mut changes: BTreeMap<Name, Change> = BTreeMap::new();
-    for (name, goal) in &goals.wanted {
+    let mut plan = Plan::default();
+    let mut goals = Goals::of(wishes, zone, settings, |name, goal| {
         let verdict = judge.wanted(name, goal);
         plan.kept
             .extend(verdict.kept.map(|kept| (name.clone(), kept)));
-        changes.extend(verdict.change.map(|change| (name.clone(), change)));
-    }
+        plan.changes.extend(verdict.change);
+    });
+    plan.kept.append(&mut goals.kept);
     for name in nodes.owned() {
         plan.owned += 1;
         plan.ours.insert(name);
     }
     for name in &plan.ours {
-        let is_left = goals.wanted.contains_key(name) || goals.untouched.contains(name);
-        if !is_left && settings.scope.has(name) {
-            changes.extend(judge.unwanted(name).map(|change| (name.clone(), change)));
+        let is_left = goals.wanted.contains(name) || goals.untouched.contains(name);
+        if !is_left && settings.scope.has(name) && zone.takes(name) {
+            plan.changes.extend(judge.unwanted(name));
         }
     }
     if !settings.adopt.is_empty() {
         plan.keep_adoptable(&nodes, &goals);
     }
-    plan.changes = changes.into_values().collect();
+    plan.changes.sort_by(|one, other| one.name.cmp(&other.name));
     plan.obey(settings.policy);
     plan
 }
@@ -244,7 +283,7 @@ pub fn questions<'n>(names: impl IntoIterator<Item = &'n Name>, settings: &Setti
     let places = |name: &Name| {
         let own = mark::PUBLISHED
             .iter()
-            .filter_map(|rtype| mark::place(name, *rtype));
+            .filter_map(|rtype| settings.places.of(name, *rtype));
         let others = settings.adopt.iter().flat_map(|adopted| {
             let types = mark::PUBLISHED.iter();
             types.flat_map(|rtype| adopted.program.places(name, *rtype))
@@ -256,13 +295,25 @@ pub fn questions<'n>(names: impl IntoIterator<Item = &'n Name>, settings: &Setti
     Questions(names.into_iter().map(places).collect())
 }
 
+// === impl Zone ===
+
+impl Content for Zone {
+    fn apex(&self) -> &Name {
+        self.apex()
+    }
+
+    fn rrsets(&self) -> Box<dyn Iterator<Item = (Name, RrsetRef<'_>)> + '_> {
+        Box::new(self.rrsets())
+    }
+}
+
 // === impl Plan ===
 
 impl Plan {
     /// Lists what was another program's and is not wanted: other hosts may share its owner.
-    fn keep_adoptable(&mut self, nodes: &Nodes<'_>, goals: &Goals) {
+    fn keep_adoptable(&mut self, nodes: &Nodes<'_>, goals: &Goals<'_>) {
         for name in nodes.names() {
-            if goals.wanted.contains_key(name) || self.kept.contains_key(name) {
+            if goals.wanted.contains(name) || self.kept.contains_key(name) {
                 continue;
             }
             if let Some(owner) = nodes.adoptable(name) {
@@ -363,8 +414,18 @@ impl Part {
 // === impl Set ===
 
 impl Set {
+    /// The values as people write them.
+    pub(crate) fn texts(&self) -> Vec<String> {
+        let text = |value: &Rdata| match value {
+            Rdata::A(address) => address.to_string(),
+            Rdata::Aaaa(address) => address.to_string(),
+            Rdata::Cname(name) | Rdata::Ptr(name) => name.to_string(),
+        };
+        self.data.iter().map(text).collect()
+    }
+
     /// An RRset of a zone; none of a type that is not published.
-    fn read(set: RrsetRef<'_>) -> Option<Self> {
+    fn read(set: RrsetRef<'_>, is_proxied: bool) -> Option<Self> {
         let rtype = set.rtype();
         let data = set.rdata().map(|rdata| {
             Some(match rtype {
@@ -374,9 +435,11 @@ impl Set {
                 _ => return None,
             })
         });
-        let data = data.collect::<Option<_>>()?;
+        let mut data: Vec<Rdata> = data.collect::<Option<_>>()?;
+        data.sort();
         Some(Self {
             ttl: set.ttl(),
+            is_proxied,
             data,
         })
     }

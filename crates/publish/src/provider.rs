@@ -3,21 +3,37 @@
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_zone::Zone;
 
+use crate::failure::Failure;
 use crate::plan::Change;
-use crate::rfc2136::Failure;
+use crate::plan::Content;
+use crate::plan::Plan;
 
 /// What publishes names.
 pub trait Provider: Send + 'static {
+    /// A zone as it lists it.
+    type Content: Content + Send + Sync;
+
+    /// The zones to work in, where the configuration names none.
+    fn zones(&mut self) -> impl Future<Output = Result<Vec<Name>, Failure>> + Send {
+        async { Ok(Vec::new()) }
+    }
+
+    /// Whether the last listing of a zone had all that is ours, whatever was asked for.
+    fn finds_all(&self, zone: &Name) -> bool;
+
+    /// Gives changes the values that the server would make of them.
+    fn adjust(&mut self, _plan: &mut Plan) -> impl Future<Output = Result<(), Failure>> + Send {
+        async { Ok(()) }
+    }
+
     /// Lists a zone: all of it or an error, never less. One that cannot list zones looks up
     /// what the `questions` are about, and nothing else is found.
     fn list(
         &mut self,
         zone: &Name,
         questions: &Questions,
-    ) -> impl Future<Output = Result<Arc<Zone>, Failure>> + Send;
+    ) -> impl Future<Output = Result<Arc<Self::Content>, Failure>> + Send;
 
     /// Makes changes, each whole or not at all, and says what became of them. Where the server
     /// `is_known` to take changes of ours, what it refuses is a matter of names.
@@ -46,12 +62,12 @@ pub struct Applied {
 }
 
 /// What became of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It is made.
     Done,
     /// The zone is other than it was listed: nothing was changed.
     Outdated,
-    /// The server does not want it.
-    Refused(Rcode),
+    /// The server does not want it, and answers this.
+    Refused(String),
 }

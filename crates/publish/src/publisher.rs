@@ -1,5 +1,9 @@
 //! The loop that keeps zones as sources want them.
 
+mod once;
+mod turns;
+mod zones;
+
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,12 +11,15 @@ use std::time::Duration;
 use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
 
+use portolan_feed::Others;
 use portolan_feed::Wanted;
 use portolan_feed::Wish;
 use portolan_proto::Name;
+use portolan_proto::Rdata;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::failure::Failure;
 use crate::history::History;
 use crate::metrics::Families;
 use crate::plan::Change;
@@ -29,16 +36,19 @@ use crate::provider::Provider;
 use crate::report::Entry;
 use crate::report::Report;
 use crate::report::Reports;
-use crate::rfc2136::Failure;
 use crate::schedule::Pace;
 use crate::schedule::Schedule;
+
+pub use once::Ending;
+
+use turns::Seat;
 
 /// What a publisher does.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// What it is called.
     pub name: Arc<str>,
-    /// The zones that it works in.
+    /// The zones that it works in; none for those that the provider names.
     pub zones: Vec<Name>,
     /// What it may do there, and how.
     pub settings: Settings,
@@ -60,6 +70,14 @@ pub struct Publisher<P> {
     wanted: watch::Receiver<Wanted>,
     /// Its zones.
     zones: Vec<ZoneState>,
+    /// The search for zones, where the provider names them. It is told of as the root zone.
+    search: Option<ZoneState>,
+    /// Its place in a cluster.
+    seat: Option<Seat>,
+    /// What it last heard of the other members.
+    others: Others,
+    /// Whether it has to find all that is ours, to delete it.
+    is_withdrawing: bool,
     /// Tells people.
     reports: Reports,
     /// Counts.
@@ -120,20 +138,13 @@ impl<P: Provider> Publisher<P> {
         families: Families,
         on_change: Box<OnChange>,
     ) -> Self {
-        let now = Instant::now();
-        let zone = |apex: &Name| ZoneState {
-            apex: apex.clone(),
-            schedule: Schedule::new(config.pace, now),
-            history: History::default(),
-            report: Arc::default(),
-            ours: BTreeSet::new(),
-            is_known: false,
-            held: BTreeSet::new(),
-            confirmed: BTreeSet::new(),
-            dry: Vec::new(),
-        };
+        let zone = |apex: &Name| ZoneState::new(apex.clone(), config.pace);
         Self {
             zones: config.zones.iter().map(zone).collect(),
+            search: config.zones.is_empty().then(|| zone(&Name::root())),
+            seat: None,
+            others: Others::default(),
+            is_withdrawing: false,
             config,
             provider,
             wanted,
@@ -151,12 +162,14 @@ impl<P: Provider> Publisher<P> {
         complete: impl Future<Output = ()>,
         mut confirmed: watch::Receiver<u64>,
     ) {
-        complete.await;
+        self.await_sources(complete).await;
         loop {
-            let due = self.zones.iter().map(|zone| zone.schedule.due()).min();
-            let Some(due) = due else {
-                return;
-            };
+            self.offer();
+            let due = self
+                .all()
+                .filter(|zone| self.attends(zone))
+                .map(|zone| zone.schedule.due())
+                .min();
             tokio::select! {
                 biased;
                 changed = self.wanted.changed() => {
@@ -175,17 +188,45 @@ impl<P: Provider> Publisher<P> {
                         zone.schedule.hurry(now);
                     }
                 }
-                () = tokio::time::sleep_until(due) => self.look().await,
+                others = Seat::changed(&mut self.seat) => self.hear(others),
+                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.look().await,
             }
         }
     }
 
+    /// Waits until the sources have said what they have, and says so if that takes long.
+    async fn await_sources(&mut self, complete: impl Future<Output = ()>) {
+        self.gauge();
+        let mut complete = std::pin::pin!(complete);
+        while tokio::time::timeout(self.config.pace.interval, &mut complete)
+            .await
+            .is_err()
+        {
+            let publisher = &*self.config.name;
+            tracing::warn!(
+                plugin = "publish",
+                publisher,
+                "nothing is published until all sources have been read"
+            );
+        }
+    }
+
+    /// Its zones, and the search for them.
+    fn all(&self) -> impl Iterator<Item = &ZoneState> {
+        self.zones.iter().chain(&self.search)
+    }
+
     /// Looks at the zones that are due.
     async fn look(&mut self) {
+        self.find_zones().await;
         let mut zones = std::mem::take(&mut self.zones);
         for (index, zone) in zones.iter_mut().enumerate() {
-            if zone.schedule.due() <= Instant::now() {
-                self.cycle(zone, index == 0).await;
+            if !self.attends(zone) || zone.schedule.due() > Instant::now() {
+                continue;
+            }
+            match self.is_active() {
+                true => self.cycle(zone, index == 0).await,
+                false => self.probe(zone).await,
             }
         }
         self.zones = zones;
@@ -196,7 +237,8 @@ impl<P: Provider> Publisher<P> {
     async fn cycle(&mut self, zone: &mut ZoneState, is_first: bool) {
         let begin = Instant::now();
         zone.schedule.begin();
-        let wanted = self.wanted.borrow().clone();
+        let mut wanted = self.wanted.borrow().clone();
+        wanted.extend(self.others.wanted.iter().flat_map(|it| Wanted::clone(it)));
         let wishes = self.wishes(&wanted, &zone.apex, is_first);
         let result = self.reconcile(zone, &wishes).await;
         self.provider.rest();
@@ -206,29 +248,42 @@ impl<P: Provider> Publisher<P> {
         self.families
             .count_cycle(publisher, result.is_ok(), seconds);
         let apex = &zone.apex;
-        let mut report = Report::clone(&zone.report);
-        match result {
-            Ok(cycle) => {
-                if report.success.is_none() {
-                    tracing::info!(plugin = "publish", publisher, zone = %apex, "DNS preflight check passed");
-                }
-                zone.schedule.done(cycle.next, now, rand::random());
-                report.names = self.entries(zone, &wanted, &wishes, cycle.kept);
-                report.success = Some(clock());
-                report.failure = None;
-            }
-            Err(failure) => {
-                let (err, hint) = (failure.to_string(), failure.hint());
-                tracing::error!(plugin = "publish", publisher, zone = %apex, err, hint, "reconciliation failed");
-                let wait = zone.schedule.failed(now, rand::random());
-                let backoff = format!("{wait:.1?}");
-                let consecutive_errors = zone.schedule.failures();
-                tracing::warn!(plugin = "publish", publisher, zone = %apex, backoff, consecutive_errors, "backing off before next reconciliation");
-                report.failure = Some((err, hint));
-            }
+        let cycle = match result {
+            Ok(cycle) => cycle,
+            Err(failure) => return self.fail(zone, &failure),
+        };
+        if zone.report.success.is_none() {
+            tracing::info!(plugin = "publish", publisher, zone = %apex, "DNS preflight check passed");
         }
-        zone.report = Arc::new(report);
-        let place = (Arc::clone(&self.config.name), apex.clone());
+        zone.schedule.done(cycle.next, now, rand::random());
+        zone.report = Arc::new(Report {
+            names: self.entries(zone, &wanted, &wishes, cycle.kept),
+            success: Some(clock()),
+            ..Report::default()
+        });
+        self.show(zone);
+    }
+
+    /// Tells of a failure, and puts the next attempt off.
+    fn fail(&self, zone: &mut ZoneState, failure: &Failure) {
+        let (publisher, apex, now) = (&*self.config.name, &zone.apex, Instant::now());
+        let (err, hint) = (failure.to_string(), failure.hint());
+        tracing::error!(plugin = "publish", publisher, zone = %apex, err, hint, "reconciliation failed");
+        let mut wait = zone.schedule.failed(now, rand::random());
+        if let Failure::Limited(pause) = failure {
+            wait = wait.max(*pause);
+            zone.schedule.postpone(now + wait);
+        }
+        let backoff = format!("{wait:.1?}");
+        let consecutive_errors = zone.schedule.failures();
+        tracing::warn!(plugin = "publish", publisher, zone = %apex, backoff, consecutive_errors, "backing off before next reconciliation");
+        Arc::make_mut(&mut zone.report).failure = Some((err, hint));
+        self.show(zone);
+    }
+
+    /// Shows people the report of a zone.
+    fn show(&self, zone: &ZoneState) {
+        let place = (Arc::clone(&self.config.name), zone.apex.clone());
         self.reports.put(place, Arc::clone(&zone.report));
     }
 
@@ -265,7 +320,13 @@ impl<P: Provider> Publisher<P> {
             let names = names.filter(|name| name.is_within(&zone.apex));
             let questions = questions(names.chain(&zone.ours), &self.config.settings);
             let content = self.provider.list(&zone.apex, &questions).await?;
-            let mut planned = plan(wishes.iter().copied(), &content, &self.config.settings);
+            drop(questions);
+            if self.is_withdrawing && !self.provider.finds_all(&zone.apex) {
+                return Err(Failure::Unlisted);
+            }
+            let mut planned = plan(wishes.iter().copied(), &*content, &self.config.settings);
+            self.provider.adjust(&mut planned).await?;
+            self.spare(&mut planned);
             zone.is_known |= planned.owned > 0;
             zone.ours = std::mem::take(&mut planned.ours);
             // A change may be made although its answer is lost.
@@ -310,6 +371,7 @@ impl<P: Provider> Publisher<P> {
         let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
         let Applied { outcomes, failure } = applied.await;
         for change in changes.iter().skip(outcomes.len()) {
+            zone.history.forget(&change.name);
             self.families.count_change(&publisher, change.op(), false);
         }
         let (now, mut made, mut is_outdated) = (Instant::now(), Vec::new(), false);
@@ -330,9 +392,9 @@ impl<P: Provider> Publisher<P> {
                         .kept
                         .insert(change.name.clone(), Kept { state, why });
                 }
-                Outcome::Refused(rcode) => {
-                    zone.history.refused(change, rcode, now);
-                    let why = format!("the server answers {rcode} to its change");
+                Outcome::Refused(answer) => {
+                    let why = format!("the server refuses its change ({answer})");
+                    zone.history.refused(change, answer, now);
                     let state = State::Refused;
                     planned
                         .kept
@@ -355,7 +417,7 @@ impl<P: Provider> Publisher<P> {
         for change in &planned.changes {
             let op = change.op();
             for (rtype, set) in change.values() {
-                let targets: Vec<String> = set.data.iter().map(shown).collect();
+                let targets: Vec<String> = set.texts();
                 let (rtype, targets) = (rtype.to_string(), targets.join(" "));
                 tracing::info!(plugin = "publish", publisher, zone = %zone.apex, name = %change.name, "type" = rtype, targets, "dry-run: would {op}");
             }
@@ -377,13 +439,16 @@ impl<P: Provider> Publisher<P> {
         let mut sources: BTreeMap<&Name, Vec<String>> = BTreeMap::new();
         for (source, wishes) in wanted {
             for wish in wishes.iter().filter(|wish| names.contains(&wish.name)) {
-                let sources = sources.entry(&wish.name).or_default();
+                let sources = sources
+                    .entry(&wish.name)
+                    .or_insert_with(|| Vec::with_capacity(1));
                 let source = source.to_string();
                 if sources.last() != Some(&source) {
                     sources.push(source);
                 }
             }
         }
+        let mixed = mixed(wishes);
         for name in names {
             let (state, why) = match kept.get(name) {
                 Some(kept) => (kept.state, kept.why.clone()),
@@ -401,6 +466,10 @@ impl<P: Provider> Publisher<P> {
                 since: before.map_or_else(clock, |entry| entry.since),
                 sources: sources.remove(name).unwrap_or_default(),
             };
+            if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
+                let publisher = &*self.config.name;
+                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, "a name is wanted with addresses and as an alias: addresses come first");
+            }
             entries.insert(name.clone(), entry);
         }
         entries
@@ -426,7 +495,11 @@ impl<P: Provider> Publisher<P> {
                 self.share = count;
             }
         }
-        let failures = self.zones.iter().map(|zone| zone.schedule.failures());
+        let gauge = &self.families.active;
+        gauge
+            .with_label_values(&[publisher])
+            .set(self.is_active().into());
+        let failures = self.all().map(|zone| zone.schedule.failures());
         let failures = failures.max().unwrap_or(0);
         let gauge = &self.families.failures;
         gauge.with_label_values(&[publisher]).set(failures.into());
@@ -437,6 +510,8 @@ impl<P: Provider> Publisher<P> {
             let seconds = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
             let gauge = &self.families.success;
             gauge.with_label_values(&[publisher]).set(seconds);
+        } else {
+            drop(self.families.success.remove_label_values(&[publisher]));
         }
     }
 }
@@ -451,6 +526,7 @@ impl<P> Drop for Publisher<P> {
             let labels = [publisher, &state.to_string()];
             drop(self.families.records.remove_label_values(&labels));
         }
+        drop(self.families.active.remove_label_values(&[publisher]));
         drop(self.families.failures.remove_label_values(&[publisher]));
         drop(self.families.success.remove_label_values(&[publisher]));
     }
@@ -459,20 +535,38 @@ impl<P> Drop for Publisher<P> {
 // === impl ZoneState ===
 
 impl ZoneState {
+    /// A zone that is due now.
+    fn new(apex: Name, pace: Pace) -> Self {
+        Self {
+            apex,
+            schedule: Schedule::new(pace, Instant::now()),
+            history: History::default(),
+            report: Arc::default(),
+            ours: BTreeSet::new(),
+            is_known: false,
+            held: BTreeSet::new(),
+            confirmed: BTreeSet::new(),
+            dry: Vec::new(),
+        }
+    }
+
     /// Somebody agrees that what is held goes. What is to go later is another matter.
     fn confirm(&mut self) {
         self.confirmed.append(&mut self.held);
     }
 }
 
-/// A value as people write it.
-fn shown(value: &portolan_proto::Rdata) -> String {
-    use portolan_proto::Rdata;
-    match value {
-        Rdata::A(address) => address.to_string(),
-        Rdata::Aaaa(address) => address.to_string(),
-        Rdata::Cname(name) | Rdata::Ptr(name) => name.to_string(),
-    }
+/// The names that are wanted both with addresses and as aliases.
+fn mixed<'w>(wishes: &[&'w Wish]) -> BTreeSet<&'w Name> {
+    let names = |is_alias: bool| {
+        let is_meant = move |value: &Rdata| matches!(value, Rdata::Cname(_)) == is_alias;
+        wishes
+            .iter()
+            .filter(move |wish| wish.data.iter().any(is_meant))
+            .map(|wish| &wish.name)
+    };
+    let aliases: BTreeSet<&Name> = names(true).collect();
+    names(false).filter(|name| aliases.contains(name)).collect()
 }
 
 /// The time on the clock.

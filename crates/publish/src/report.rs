@@ -27,6 +27,8 @@ pub struct Report {
     pub success: Option<SystemTime>,
     /// What is wrong, and what to do about it.
     pub failure: Option<(String, &'static str)>,
+    /// The member of the cluster that publishes, if it is not this one: that has the names.
+    pub elsewhere: Option<String>,
 }
 
 /// What becomes of a name.
@@ -53,6 +55,11 @@ impl Reports {
     /// What a publisher says from now on.
     pub(crate) fn put(&self, place: Place, report: Arc<Report>) {
         self.lock().insert(place, report);
+    }
+
+    /// A publisher says nothing of a zone any more.
+    pub(crate) fn forget(&self, place: &Place) {
+        self.lock().remove(place);
     }
 
     /// A publisher says nothing any more.

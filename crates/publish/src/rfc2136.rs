@@ -4,13 +4,13 @@
 //! The zone is transferred when its serial has changed, and once an hour: what is edited in
 //! a database need not change that.
 
-mod failure;
 mod lookup;
 mod session;
 pub(crate) mod update;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,13 +20,12 @@ use portolan_tsig::Key;
 use portolan_zone::Zone;
 use tokio::time::Instant;
 
+use crate::failure::Failure;
 use crate::plan::Change;
 use crate::provider::Applied;
 use crate::provider::Outcome;
 use crate::provider::Provider;
 use crate::provider::Questions;
-
-pub use failure::Failure;
 
 use session::Session;
 use update::Update;
@@ -59,6 +58,10 @@ pub struct Config {
     pub timeout: Duration,
     /// Whether zones are not asked for as a whole.
     pub no_transfer: bool,
+    /// Whether they are spoken to over TLS.
+    pub is_encrypted: bool,
+    /// The authorities that are trusted then, if not those of the system.
+    pub authorities: Option<PathBuf>,
 }
 
 /// A server.
@@ -116,7 +119,7 @@ impl Rfc2136 {
             let Some(server) = self.config.servers.get(index) else {
                 continue;
             };
-            let opened = Session::open(server, self.config.key.clone(), self.config.timeout);
+            let opened = Session::open(server, &self.config);
             let asked = match opened.await {
                 Ok(mut session) => session.serial(zone).await.map(|found| (session, found)),
                 Err(failure) => Err(failure),
@@ -221,7 +224,7 @@ impl Rfc2136 {
                 }
                 Rcode::YXDOMAIN | Rcode::YXRRSET | Rcode::NXRRSET => Outcome::Outdated,
                 Rcode::REFUSED | Rcode::NOTAUTH | Rcode::NOTZONE | Rcode::FORMERR => {
-                    Outcome::Refused(rcode)
+                    Outcome::Refused(rcode.to_string())
                 }
                 _ => return Err(Failure::Server(rcode)),
             };
@@ -270,6 +273,12 @@ impl Rfc2136 {
 }
 
 impl Provider for Rfc2136 {
+    type Content = Zone;
+
+    fn finds_all(&self, zone: &Name) -> bool {
+        self.listed.contains_key(zone)
+    }
+
     async fn list(&mut self, zone: &Name, questions: &Questions) -> Result<Arc<Zone>, Failure> {
         let listed = self.look(zone, questions).await;
         if let Err(failure) = &listed {

@@ -93,6 +93,11 @@ impl Schedule {
         wait
     }
 
+    /// Without changes, or after a failure, it is not looked at before `time`.
+    pub(crate) fn postpone(&mut self, time: Instant) {
+        self.regular = self.regular.max(time);
+    }
+
     /// It is looked at as soon as possible.
     pub(crate) fn hurry(&mut self, now: Instant) {
         self.regular = self.regular.min(now);

@@ -118,10 +118,7 @@ impl Member {
             want: None,
             refused_until: None,
             formers: Vec::new(),
-            credit: Credit {
-                octets: MOST_CREDIT,
-                at: now,
-            },
+            credit: Credit::full(now),
         }
     }
 
@@ -184,6 +181,14 @@ impl Member {
 // === impl Credit ===
 
 impl Credit {
+    /// All that there can be.
+    pub(super) fn full(now: Instant) -> Self {
+        Self {
+            octets: MOST_CREDIT,
+            at: now,
+        }
+    }
+
     /// Takes what it costs to send a set of so many octets; false if there is
     /// not enough left.
     pub(super) fn take(&mut self, octets: usize, now: Instant) -> bool {

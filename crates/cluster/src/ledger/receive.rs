@@ -39,6 +39,8 @@ impl Ledger {
                 self.on_restarted(restarted, octets, now, &mut actions);
             }
             Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
+            Ok(Message::Inquiry(inquiry)) => self.on_inquiry(&inquiry, now, &mut actions),
+            Ok(Message::Statement(statement)) => self.on_statement(statement),
             Err(error) => actions.notices.push(Notice::BadMessage(error.text())),
         }
         actions

@@ -21,6 +21,7 @@ mod membership;
 mod released;
 mod repair;
 mod sharing;
+mod statements;
 
 /// A ledger, a clock, and what the table has.
 struct Bench {

@@ -22,7 +22,7 @@ use crate::ledger::Send;
 /// The layer whose sources are what this member says.
 pub(super) struct Published {
     /// The layer.
-    layer: Arc<SharedLayer>,
+    pub(super) layer: Arc<SharedLayer>,
     /// Gives the sources that changed.
     sources: Listener,
     /// Gives those of derived names.
@@ -64,6 +64,7 @@ impl ClusterTask {
                 let derived = current.derived.feed.listen(changed());
                 let mut changes = self.locals.replace(sources.take());
                 changes.extend(self.derived.replace(derived.take()));
+                self.wished.follow(&current.wishes);
                 self.published = Some(Published {
                     layer: current,
                     sources,

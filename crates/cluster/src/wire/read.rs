@@ -4,15 +4,21 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 
+use portolan_feed::Offers;
+use portolan_feed::Wanted;
+use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
+use portolan_table::Caption;
 use portolan_table::Row;
+use portolan_table::Source;
 
 use super::Assertion;
 use super::Bye;
 use super::Delta;
 use super::Digest;
 use super::Entry;
+use super::Inquiry;
 use super::MAX_ENTRIES;
 use super::MAX_EPOCH;
 use super::MAX_ORIGIN;
@@ -25,6 +31,7 @@ use super::Pull;
 use super::Restarted;
 use super::Snapshot;
 use super::Stamp;
+use super::Statement;
 use super::WireError;
 use super::Zones;
 use super::kind;
@@ -88,6 +95,8 @@ impl Message {
                 former: reader.member()?,
             }),
             kind::ZONES => Self::Zones(reader.zones()?),
+            kind::INQUIRY => Self::Inquiry(reader.inquiry()?),
+            kind::STATEMENT => Self::Statement(reader.statement()?),
             _ => return Err(WireError::Kind),
         };
         if reader.rest.is_empty() {
@@ -141,7 +150,7 @@ impl<'a> Reader<'a> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if self.octet()? <= kind::ZONES {
+        if self.octet()? <= kind::STATEMENT {
             return Err(WireError::Kind);
         }
         let length = self.count(1, usize::MAX)?;
@@ -238,14 +247,19 @@ impl<'a> Reader<'a> {
         let owner = self.name()?;
         let rtype = self.octet()?;
         let ttl = u32::try_from(self.number()?).map_err(|_| WireError::Number)?;
-        let rdata = match rtype {
+        let rdata = self.rdata(rtype)?;
+        Ok(Row { owner, rdata, ttl })
+    }
+
+    /// The data of a record.
+    fn rdata(&mut self, rtype: u8) -> Result<Rdata, WireError> {
+        Ok(match rtype {
             rtype::A => Rdata::A(Ipv4Addr::from(self.array::<4>()?)),
             rtype::AAAA => Rdata::Aaaa(Ipv6Addr::from(self.array::<16>()?)),
             rtype::CNAME => Rdata::Cname(self.name()?),
             rtype::PTR => Rdata::Ptr(self.name()?),
             _ => return Err(WireError::Row),
-        };
-        Ok(Row { owner, rdata, ttl })
+        })
     }
 
     /// What a source asserts.
@@ -314,11 +328,88 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// The length before the fields of later kinds.
+    fn length(&mut self) -> Result<(), WireError> {
+        match self.count(1, usize::MAX)? == self.rest.len() {
+            true => Ok(()),
+            false => Err(WireError::Trailing),
+        }
+    }
+
+    /// A list, whose items count as records.
+    fn list<T>(
+        &mut self,
+        item: impl Fn(&mut Self) -> Result<T, WireError>,
+    ) -> Result<Vec<T>, WireError> {
+        let count = self.count(1, self.rows_left)?;
+        self.rows_left -= count;
+        let mut items = (0..count)
+            .map(|_| item(self))
+            .collect::<Result<Vec<T>, _>>()?;
+        items.shrink_to_fit();
+        Ok(items)
+    }
+
+    /// An inquiry, after its kind.
+    fn inquiry(&mut self) -> Result<Inquiry, WireError> {
+        self.length()?;
+        Ok(Inquiry {
+            from: self.member()?,
+            have: self.number_to(MAX_VERSION)?,
+        })
+    }
+
+    /// A statement, after its kind.
+    fn statement(&mut self) -> Result<Statement, WireError> {
+        self.length()?;
+        let from = self.member()?;
+        let version = self.number_to(MAX_VERSION)?;
+        let is_complete = self.flag()?;
+        let missing = self.flag()?.then(|| self.member()).transpose()?;
+        let offers = self.list(|it| Ok((it.number()?, it.flag()?)))?;
+        if !offers.is_sorted_by(|one, next| one.0 < next.0) {
+            return Err(WireError::Number);
+        }
+        let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(Self::wish)?)))?;
+        let mut wanted = Wanted::new();
+        for (key, (origin, wishes)) in (0..).zip(sources) {
+            let (member, caption) = (from.shared(), Caption(origin.into()));
+            wanted.insert(
+                Source::Remote {
+                    member,
+                    key,
+                    caption,
+                },
+                wishes.into(),
+            );
+        }
+        Ok(Statement {
+            from,
+            version,
+            is_complete,
+            missing,
+            offers: Offers::from_iter(offers),
+            wanted: Arc::new(wanted),
+        })
+    }
+
+    /// A wish.
+    fn wish(&mut self) -> Result<Wish, WireError> {
+        Ok(Wish {
+            name: self.name()?,
+            data: self.list(|it| it.octet().and_then(|rtype| it.rdata(rtype)))?,
+            ttl: self
+                .flag()?
+                .then(|| self.array().map(u32::from_be_bytes))
+                .transpose()?,
+            proxied: self.flag()?.then(|| self.flag()).transpose()?,
+            publishers: self.list(|it| it.text(MAX_ORIGIN).map(Arc::from))?,
+        })
+    }
+
     /// Versions of zones, after their kind.
     fn zones(&mut self) -> Result<Zones, WireError> {
-        if self.count(1, usize::MAX)? != self.rest.len() {
-            return Err(WireError::Trailing);
-        }
+        self.length()?;
         let from = self.member()?;
         let count = self.count(MIN_VERSION, MAX_ENTRIES)?;
         let mut versions = Vec::with_capacity(count);

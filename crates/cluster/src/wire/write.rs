@@ -1,15 +1,18 @@
 //! Messages to octets.
 
 use bytes::Bytes;
+use portolan_feed::Wish;
 use portolan_proto::Rdata;
 use portolan_table::Row;
 
 use super::Assertion;
 use super::Entry;
+use super::MAX_ORIGIN;
 use super::Message;
 use super::Op;
 use super::PROTOCOL;
 use super::Stamp;
+use super::Statement;
 use super::kind;
 use super::op;
 use crate::member::MemberId;
@@ -100,11 +103,15 @@ impl Message {
                     fields.extend_from_slice(&version.serial.to_be_bytes());
                     fields.extend_from_slice(&version.content.to_be_bytes());
                 }
-                let mut out = start(kind::ZONES);
-                write_count(&mut out, fields.len());
-                out.extend_from_slice(&fields);
-                out
+                with_length(kind::ZONES, &fields)
             }
+            Self::Inquiry(inquiry) => {
+                let mut fields = Vec::new();
+                write_member(&mut fields, &inquiry.from);
+                write_number(&mut fields, inquiry.have);
+                with_length(kind::INQUIRY, &fields)
+            }
+            Self::Statement(statement) => write_statement(statement),
         };
         out.into()
     }
@@ -293,12 +300,74 @@ fn write_assertion(out: &mut Vec<u8>, assertion: &Assertion) {
 /// A record.
 fn write_row(out: &mut Vec<u8>, row: &Row) {
     out.extend_from_slice(row.owner.as_wire());
-    out.push(match row.rdata {
+    out.push(type_of(&row.rdata));
+    write_number(out, u64::from(row.ttl));
+    row.rdata.write_to(out);
+}
+
+/// The type of a record.
+fn type_of(rdata: &Rdata) -> u8 {
+    match rdata {
         Rdata::A(_) => rtype::A,
         Rdata::Aaaa(_) => rtype::AAAA,
         Rdata::Cname(_) => rtype::CNAME,
         Rdata::Ptr(_) => rtype::PTR,
-    });
-    write_number(out, u64::from(row.ttl));
-    row.rdata.write_to(out);
+    }
+}
+
+/// A message of a kind that has the length of its fields before them.
+fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
+    let mut out = start(kind);
+    write_count(&mut out, fields.len());
+    out.extend_from_slice(fields);
+    out
+}
+
+/// A statement.
+fn write_statement(statement: &Statement) -> Vec<u8> {
+    let mut out = Vec::new();
+    write_member(&mut out, &statement.from);
+    write_number(&mut out, statement.version);
+    out.push(statement.is_complete.into());
+    out.push(statement.missing.is_some().into());
+    if let Some(missing) = &statement.missing {
+        write_member(&mut out, missing);
+    }
+    write_count(&mut out, statement.offers.len());
+    for (job, is_able) in &statement.offers {
+        write_number(&mut out, *job);
+        out.push((*is_able).into());
+    }
+    write_count(&mut out, statement.wanted.len());
+    for (source, wishes) in statement.wanted.iter() {
+        write_short(&mut out, &source.to_string());
+        write_count(&mut out, wishes.len());
+        for wish in wishes.iter() {
+            write_wish(&mut out, wish);
+        }
+    }
+    with_length(kind::STATEMENT, &out)
+}
+
+/// A wish.
+fn write_wish(out: &mut Vec<u8>, wish: &Wish) {
+    out.extend_from_slice(wish.name.as_wire());
+    write_count(out, wish.data.len());
+    for rdata in &wish.data {
+        out.push(type_of(rdata));
+        rdata.write_to(out);
+    }
+    out.push(wish.ttl.is_some().into());
+    out.extend(wish.ttl.into_iter().flat_map(u32::to_be_bytes));
+    out.push(wish.proxied.is_some().into());
+    out.extend(wish.proxied.map(u8::from));
+    write_count(out, wish.publishers.len());
+    for publisher in &wish.publishers {
+        write_short(out, publisher);
+    }
+}
+
+/// A text, cut to what others read.
+fn write_short(out: &mut Vec<u8>, text: &str) {
+    write_text(out, text.split_at(text.floor_char_boundary(MAX_ORIGIN)).0);
 }

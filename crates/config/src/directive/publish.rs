@@ -1,6 +1,7 @@
 //! `publish`: names for other DNS servers.
 
 mod environment;
+mod provider;
 mod secret;
 mod values;
 
@@ -29,10 +30,14 @@ use crate::token::Token;
 use crate::words::Words;
 
 pub(crate) use environment::add_from_environment;
+pub use provider::PublishOwnership;
+pub use provider::PublishProvider;
+pub use provider::PublishUrl;
 pub use secret::AdoptKey;
+pub use secret::PublishToken;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("publish rfc2136 HOST[:PORT]...")
+pub(crate) const FORM: Form = Form::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
     .shaped(Shape::Tables)
     .arguments(&[Part::word("provider"), Part::words("servers")])
     .properties(&[
@@ -64,18 +69,51 @@ pub(crate) const FORM: Form = Form::new("publish rfc2136 HOST[:PORT]...")
             "adopt external-dns|external-dns-docker OWNER [PREFIX [SUFFIX [WILDCARD]]]",
         ),
         Property::word("adopt_key_file FILE"),
+        Property::word("ownership txt|comment|none"),
+        Property::word("txt_prefix PREFIX"),
+        Property::word("txt_wildcard LABEL"),
+        Property::zones("tls [CA-FILE]"),
+        Property::word("token_file FILE"),
+        Property::words("zone_id ZONE ID [ZONE ID]..."),
+        Property::zones("proxied [DOMAIN...]"),
+        Property::word("comment TEXT"),
+        Property::word("sharing_id ID"),
     ]);
 
-/// Names for servers that take dynamic updates (RFC 2136).
+/// Names for other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publish {
-    /// What it is called. Default `rfc2136`.
+    /// What it is called. Default as its provider.
     pub name: String,
-    /// The servers: the next one is asked if one cannot be reached. At least one.
+    /// What it speaks.
+    pub provider: PublishProvider,
+    /// Where the API is, unless the provider is `rfc2136`.
+    pub url: Option<PublishUrl>,
+    /// Who we are at Cloudflare or Gandi.
+    pub token: Option<PublishToken>,
+    /// Cloudflare's ids of zones. Default those that it tells.
+    pub zone_ids: Vec<(Name, String)>,
+    /// The names that Cloudflare proxies. Default none.
+    pub proxied: Vec<PublishDomain>,
+    /// What stands in the comments of Cloudflare's records. Default nothing.
+    pub comment: String,
+    /// The organization at Gandi. Default that of the token.
+    pub sharing_id: Option<String>,
+    /// What says that a record is ours. Default its comment at Cloudflare, else a TXT record.
+    pub ownership: PublishOwnership,
+    /// The first label of marks, in which `%{record_type}` stands for the type.
+    pub txt_label: String,
+    /// Stands for `*` in the names of marks.
+    pub txt_wildcard: String,
+    /// Whether the servers are spoken to over TLS. Default no.
+    pub tls: bool,
+    /// The authorities that are trusted then. Default those of the system.
+    pub authorities: Option<PathBuf>,
+    /// The servers of `rfc2136`: the next one is asked if one cannot be reached.
     pub servers: Vec<PublishServer>,
     /// Who we are in the zones.
     pub owner: String,
-    /// The zones; at least one.
+    /// The zones; none for all that the provider has.
     pub zones: Vec<Name>,
     /// What messages are signed with. Default nothing.
     pub key: Option<PublishKey>,
@@ -91,7 +129,7 @@ pub struct Publish {
     pub excluded_pattern: Option<String>,
     /// The types that are published. Default A, AAAA and CNAME.
     pub types: Vec<Rtype>,
-    /// The addresses that others are told. Default all.
+    /// The addresses that others are told. Default public ones at Cloudflare and Gandi, else all.
     pub networks: Vec<PublishNetwork>,
     /// Addresses that they are not.
     pub excluded_networks: Vec<PublishNetwork>,
@@ -216,32 +254,13 @@ struct Pending {
     key: Option<(Token, secret::Named)>,
     /// `key_file`
     key_file: Option<Token>,
+    /// `token_file`
+    token_file: Option<Token>,
     /// Whether `owner` was there, if it was a good one or not.
     has_owner: bool,
     /// The same of `zone`.
     has_zone: bool,
 }
-
-/// The name of a publisher that has none.
-const PROVIDER: &str = "rfc2136";
-
-/// Providers that there will be.
-const LATER: [&str; 3] = ["cloudflare", "gandi", "webhook"];
-
-/// Properties that there will be.
-const LATER_PROPERTIES: [&str; 11] = [
-    "names",
-    "zone_id",
-    "ownership",
-    "txt_prefix",
-    "txt_suffix",
-    "txt_wildcard",
-    "tls",
-    "token_file",
-    "proxied",
-    "comment",
-    "sharing_id",
-];
 
 // === impl Publish ===
 
@@ -249,7 +268,19 @@ impl Publish {
     /// A publisher with the defaults, and nothing that has none.
     fn new() -> Self {
         Self {
-            name: PROVIDER.to_owned(),
+            name: PublishProvider::Rfc2136.name().to_owned(),
+            provider: PublishProvider::Rfc2136,
+            url: None,
+            token: None,
+            zone_ids: Vec::new(),
+            proxied: Vec::new(),
+            comment: String::new(),
+            sharing_id: None,
+            ownership: PublishOwnership::Txt,
+            txt_label: "_portolan-%{record_type}".to_owned(),
+            txt_wildcard: "_any".to_owned(),
+            tls: false,
+            authorities: None,
             servers: Vec::new(),
             owner: String::new(),
             zones: Vec::new(),
@@ -285,53 +316,56 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
     let mut publishers = Vec::with_capacity(written.len());
     for directive in written {
         let mut publish = Publish::new();
-        let servers = read_servers(&mut Words::arguments(scope.plugin, directive));
-        publish.servers = scope.sink.keep(servers).unwrap_or_default();
+        let mut arguments = Words::arguments(scope.plugin, directive);
+        let Some(provider) = scope
+            .sink
+            .keep(read(&mut arguments, PublishProvider::parse))
+        else {
+            continue;
+        };
+        provider.choose(&mut publish);
         let mut pending = Pending::default();
         scope.properties(directive, |words, scope| {
             read_property(words, scope, &mut publish, &mut pending)
         });
+        let addresses = provider::read_addresses(&mut arguments, &mut publish);
+        scope.sink.keep(addresses);
         if !pending.has_owner {
             let message = "no owner: write 'owner NAME' into the braces, a name that nobody else \
                            has in these zones";
             scope.error_at(&directive.name, message);
         }
-        if !pending.has_zone {
+        if !pending.has_zone && provider == PublishProvider::Rfc2136 {
             let message = "no zone: write 'zone ZONE' into the braces";
             scope.error_at(&directive.name, message);
         }
-        let key = secret::key(
-            scope,
-            directive,
-            &publish.name,
-            pending.key,
-            pending.key_file,
-        );
-        publish.key = scope.sink.keep(key).flatten();
+        publish.zones.sort();
+        publish.zones.dedup();
+        if let Some(variable) = provider.variable() {
+            let token = secret::token(
+                scope,
+                directive,
+                &publish.name,
+                variable,
+                pending.token_file,
+            );
+            publish.token = scope.sink.keep(token);
+            if publish.networks.is_empty() {
+                publish.networks.push(PublishNetwork::Public);
+            }
+        } else if provider == PublishProvider::Rfc2136 {
+            let key = secret::key(
+                scope,
+                directive,
+                &publish.name,
+                pending.key,
+                pending.key_file,
+            );
+            publish.key = scope.sink.keep(key).flatten();
+        }
         publishers.push(Located::new(publish, &directive.name.position));
     }
     publishers
-}
-
-/// Reads `PROVIDER HOST[:PORT]...`.
-fn read_servers(words: &mut Words<'_>) -> Result<Vec<PublishServer>, ConfigError> {
-    let provider = words.expect()?;
-    match provider.text.as_str() {
-        PROVIDER => {}
-        later if LATER.contains(&later) => {
-            let message = format!("the provider '{later}' is not built yet: there is rfc2136");
-            return Err(words.error(message));
-        }
-        other => {
-            let message = format!("unknown provider '{other}': write 'publish rfc2136 HOST'");
-            return Err(words.error(message));
-        }
-    }
-    let servers = words.some()?.iter().map(|token| {
-        let server = values::server(&token.text);
-        server.map_err(|error| words.error_at(token, error))
-    });
-    servers.collect()
 }
 
 /// Reads one property.
@@ -342,6 +376,10 @@ fn read_property(
     pending: &mut Pending,
 ) -> Result<(), ConfigError> {
     let property = words.current();
+    publish
+        .provider
+        .check(&property.text)
+        .map_err(|error| words.error(error))?;
     match property.text.as_str() {
         "owner" => {
             pending.has_owner = true;
@@ -403,10 +441,8 @@ fn read_property(
             let key = AdoptKey::read(&scope.path(&file.text));
             publish.adopt_key = Some(key.map_err(|error| words.error_at(file, error))?);
         }
-        later if LATER_PROPERTIES.contains(&later) => {
-            return Err(words.error(format!("'{later}' is not built yet: leave it out")));
-        }
-        _ => return Err(words.unknown_property()),
+        "token_file" => pending.token_file = Some(words.expect()?.clone()),
+        _ => provider::read_property(words, scope, publish)?,
     }
     words.end()
 }
@@ -464,7 +500,14 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
                     other.position, other.name
                 ));
             }
-            let shared = publish.zones.iter().find(|zone| other.zones.contains(zone));
+            let shared = match (&publish.zones[..], &other.zones[..]) {
+                ([], _) | (_, []) => Some("the same zones".to_owned()),
+                (own, others) => own
+                    .iter()
+                    .find(|zone| others.contains(zone))
+                    .map(Name::to_string),
+            };
+            let shared = shared.filter(|_| other.url == publish.url);
             if let Some(zone) = shared.filter(|_| other.owner == publish.owner) {
                 refuse(format!(
                     "the publisher at {} works in {zone} as the owner {}, too, and each would \
@@ -478,17 +521,11 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         let Some(publish) = block.publish.first() else {
             continue;
         };
-        let message = match &block.docker_cluster {
-            None => {
-                "there is nothing to publish: it publishes names of containers, and this \
-                     block has no 'docker-cluster'"
-            }
-            Some(docker) if docker.cluster.enabled => {
-                "a cluster has no common publisher yet, and each member would delete the names \
-                 of the others: leave out 'cluster_enabled', or 'publish'"
-            }
-            Some(_) => continue,
-        };
+        if block.docker_cluster.is_some() {
+            continue;
+        }
+        let message = "there is nothing to publish: it publishes names of containers, and this \
+                       block has no 'docker-cluster'";
         sink.error(ConfigError::plugin("publish", &publish.position, message));
     }
 }

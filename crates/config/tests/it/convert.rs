@@ -18,7 +18,7 @@ fn env(name: &str) -> Option<String> {
     let value = match name {
         "UPSTREAMS" => "192.0.2.53 192.0.2.54",
         "TTL" => "60",
-        "SECRET" => "do-not-tell",
+        "SECRET" | "CF_API_TOKEN" => "do-not-tell",
         _ => return None,
     };
     Some(value.to_owned())
@@ -136,6 +136,26 @@ fn every_corefile_that_is_shipped_is_the_same_in_toml_and_back() {
         count += 1;
     }
     assert!(count >= 5, "{count}");
+}
+
+#[test]
+fn properties_of_providers_are_the_same_in_toml_and_back() {
+    for (provider, lines) in [
+        (
+            "cloudflare",
+            "proxied\ncomment \"two words\"\nzone_id a.org 1 b.org f",
+        ),
+        (
+            "cloudflare",
+            "proxied a.org .b.org\nownership txt\ntxt_wildcard any",
+        ),
+        ("webhook http://[::1]:81/a", "txt_prefix p-%{record_type}."),
+        ("rfc2136 192.0.2.1", "zone a.org\ntls"),
+        ("rfc2136 192.0.2.1", "zone a.org\ntls Cargo.toml"),
+    ] {
+        let text = format!(". {{\ndocker-cluster\npublish {provider} {{\nowner o\n{lines}\n}}\n}}");
+        assert!(there_and_back("Corefile", &text).is_some(), "{text}");
+    }
 }
 
 #[test]

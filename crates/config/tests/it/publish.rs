@@ -105,7 +105,7 @@ fn mistakes_have_their_place_and_a_remedy() {
         ),
         (
             &format!("{good}proxied"),
-            &["Corefile:6:1", "is not built yet"],
+            &["Corefile:6:1", "is for cloudflare, not for rfc2136"],
         ),
         (
             &format!("{good}target wan"),
@@ -120,7 +120,7 @@ fn mistakes_have_their_place_and_a_remedy() {
     }
     assert_refused(
         &with(good).replace("rfc2136 192.0.2.53", "cloudflare"),
-        &["Corefile:3:10", "'cloudflare' is not built yet"],
+        &["Corefile:3:2", "CF_API_TOKEN"],
     );
     assert_refused(
         &with(good).replace("192.0.2.53", "192.0.2.53:dns"),
@@ -142,13 +142,6 @@ fn publishers_that_would_undo_each_others_work_are_refused() {
     assert_refused(
         &with(good).replace("docker-cluster", "whoami"),
         &["this block has no 'docker-cluster'"],
-    );
-    assert_refused(
-        &with(good).replace(
-            "docker-cluster",
-            "docker-cluster {\n cluster_enabled yes\n}",
-        ),
-        &["each member would delete the names of the others"],
     );
 }
 
@@ -258,4 +251,49 @@ fn the_environment_of_external_dns_docker_makes_publishers() {
     let loaded = load_with(cluster, &one).unwrap();
     assert!(publishers(&loaded).is_empty());
     assert_eq!(loaded.warnings.len(), 1);
+}
+
+/// A Corefile that publishes at a provider.
+fn at(provider: &str, lines: &str) -> String {
+    with(&format!("owner home\n{lines}")).replace("rfc2136 192.0.2.53", provider)
+}
+
+#[test]
+fn a_token_comes_from_a_file_or_a_variable_and_is_not_shown() {
+    let (_directory, path) = file(&format!("{SECRET}\n"));
+    let (line, named) = (format!("token_file {path}"), format!("file:{path}"));
+    for (provider, line, variable) in [
+        ("cloudflare", line.as_str(), ("CF_API_TOKEN", OTHER)),
+        ("cloudflare", "", ("CF_API_TOKEN", &named)),
+        ("gandi", "", ("GANDI_PAT", SECRET)),
+        ("gandi", "name far", ("PORTOLAN_FAR_SECRET", SECRET)),
+    ] {
+        let loaded = load_with(&at(provider, line), &[variable]).unwrap();
+        assert_eq!(
+            publishers(&loaded)[0].token.as_ref().unwrap().secret(),
+            SECRET
+        );
+        assert!(!format!("{loaded:?}").contains(SECRET));
+    }
+    let digest = || load_with(&at("gandi", &line), &[]).unwrap().config.digest;
+    let before = digest();
+    fs::write(&path, OTHER).unwrap();
+    assert_ne!(digest(), before);
+}
+
+#[test]
+fn mistakes_about_a_provider_have_a_remedy() {
+    for (provider, line, fragment) in [
+        ("route53", "", "write rfc2136, cloudflare"),
+        ("webhook 192.0.2.1:8888", "", "write a URL"),
+        ("webhook http://me:word@192.0.2.1", "", "without user"),
+        ("gandi http://192.0.2.1", "", "write https://"),
+        ("gandi", "ownership comment", "is for cloudflare"),
+        ("gandi", "sharing_id a&b", "1 to 63 of"),
+        ("webhook", "txt_prefix mark.", "portolan-%{record_type}."),
+        ("webhook", "txt_suffix -mark", "write 'txt_prefix'"),
+        ("rfc2136 192.0.2.1", "tls /nowhere", "/nowhere"),
+    ] {
+        assert_refused(&at(provider, line), &[fragment]);
+    }
 }

@@ -53,9 +53,10 @@ fn shown(zones: &[ToldZone]) -> Vec<String> {
     }
     let mut lines = Vec::new();
     for told in zones {
-        let since = match &told.success {
-            Some(success) => format!("as it should be at {success}"),
-            None => "not seen yet".to_owned(),
+        let since = match (&told.elsewhere, &told.success) {
+            (Some(member), _) => format!("the member {member} publishes: ask there"),
+            (None, Some(success)) => format!("as it should be at {success}"),
+            (None, None) => "not seen yet".to_owned(),
         };
         lines.push(format!("{} in {}: {since}", told.publisher, told.zone));
         if let Some(failure) = &told.failure {
@@ -87,6 +88,7 @@ mod tests {
             success: Some("2026-01-01T00:00:00Z".to_owned()),
             failure: Some("no answer within 10s".to_owned()),
             hint: None,
+            elsewhere: None,
             names: vec![ToldName {
                 name: "app.example.org.".to_owned(),
                 state: "manual".to_owned(),

@@ -3,22 +3,26 @@
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{PublishAdopt, PublishNetwork};
+use portolan_config::{PublishAdopt, PublishNetwork, PublishOwnership, PublishProvider};
+use portolan_proto::Name;
 use portolan_publish as publish;
 use portolan_publish::Pace;
-use portolan_publish::mark::{Adopted, Affixes, Program, Seal};
+use portolan_publish::mark::{Adopted, Affixes, Places, Program, Seal};
 use portolan_publish::plan::{
-    Domain, MaxDelete, Network, Networks, Policy, Scope, Settings, Target,
+    Domain, MaxDelete, Network, Networks, Ownership, Policy, Scope, Settings, Target,
 };
 use portolan_publish::rfc2136::{self, Rfc2136};
+use portolan_publish::web::{Api, Client, Cloudflare, Endpoint, Gandi, Token, Web, Webhook};
+use portolan_transport::HostPort;
 use regex::Regex;
+use tokio_util::task::TaskTracker;
 
 /// What a publisher does.
 pub(super) fn translated(from: &config::Publish) -> publish::Config {
     let (backoff, max_backoff) = from.backoff;
     publish::Config {
         name: Arc::from(from.name.as_str()),
-        zones: from.zones.clone(),
+        zones: zones(from),
         settings: settings(from),
         pace: Pace {
             interval: from.interval,
@@ -50,6 +54,12 @@ fn settings(from: &config::Publish) -> Settings {
         });
         networks.collect()
     };
+    let is_cloudflare = from.provider == PublishProvider::Cloudflare;
+    let (min_ttl, max_ttl) = match from.provider {
+        PublishProvider::Cloudflare => (60, 86_400),
+        PublishProvider::Gandi => (300, 2_592_000),
+        PublishProvider::Rfc2136 | PublishProvider::Webhook => (0, u32::MAX),
+    };
     Settings {
         owner: from.owner.clone(),
         policy: match from.policy {
@@ -73,8 +83,16 @@ fn settings(from: &config::Publish) -> Settings {
             config::PublishTarget::Alias(name) => Target::Alias(name.clone()),
         }),
         ttl: from.ttl,
-        min_ttl: from.min_ttl,
-        has_apex_alias: false,
+        min_ttl: from.min_ttl.max(min_ttl),
+        max_ttl,
+        proxied: is_cloudflare.then(|| domains(&from.proxied)),
+        ownership: match from.ownership {
+            PublishOwnership::Txt => Ownership::Txt,
+            PublishOwnership::Comment => Ownership::Comment,
+            PublishOwnership::None => Ownership::None,
+        },
+        places: Places::new(&from.txt_label, &from.txt_wildcard),
+        has_apex_alias: is_cloudflare,
         max_delete: match from.max_delete {
             config::PublishLimit::Share(percent) => MaxDelete::Share(percent),
             config::PublishLimit::Count(count) => MaxDelete::Count(count),
@@ -107,7 +125,7 @@ fn adopted(from: &PublishAdopt) -> Adopted {
 }
 
 /// What a publisher speaks to its servers with.
-pub(super) fn provider(from: &config::Publish) -> Rfc2136 {
+pub(super) fn rfc2136(from: &config::Publish) -> Rfc2136 {
     let servers = from.servers.iter().map(|server| rfc2136::Server {
         host: server.host.clone(),
         port: server.port,
@@ -120,5 +138,67 @@ pub(super) fn provider(from: &config::Publish) -> Rfc2136 {
         owner: from.owner.clone(),
         timeout: from.timeout,
         no_transfer: from.no_axfr,
+        is_encrypted: from.tls,
+        authorities: from.authorities.clone(),
     })
+}
+
+/// What a publisher speaks to its provider with, if that is HTTP.
+pub(super) fn web(from: &config::Publish, tasks: &TaskTracker) -> Option<Web> {
+    let api = match from.provider {
+        PublishProvider::Rfc2136 => return None,
+        PublishProvider::Cloudflare => Api::Cloudflare(Cloudflare::new(
+            from.zone_ids.iter().cloned().collect(),
+            from.comment.clone(),
+        )),
+        PublishProvider::Gandi => Api::Gandi(Gandi {
+            sharing_id: from.sharing_id.clone(),
+        }),
+        PublishProvider::Webhook => Api::Webhook(Webhook::new(zones(from))),
+    };
+    let url = from.url.clone()?;
+    let endpoint = Endpoint {
+        server: HostPort {
+            host: url.server.host,
+            port: url.server.port,
+        },
+        is_encrypted: url.is_encrypted,
+        path: url.path,
+    };
+    let token = from.token.clone().map(|token| Token {
+        secret: token.secret().to_owned(),
+        reread: Arc::new(move || token.read_again()),
+    });
+    let client = Client::new(endpoint, token, from.timeout, tasks);
+    Some(Web::new(api, client, settings(from)))
+}
+
+/// The zones of a publisher. A webhook has one list for all names.
+fn zones(from: &config::Publish) -> Vec<Name> {
+    match from.provider {
+        PublishProvider::Webhook if from.zones.is_empty() => vec![Name::root()],
+        _ => from.zones.clone(),
+    }
+}
+
+/// What members have in common that stand in for each other. Members of other releases
+/// compare it, so its form has to stay. A dry run stands in for nobody who writes.
+pub(super) fn job(from: &config::Publish) -> String {
+    let servers = from
+        .servers
+        .iter()
+        .chain(from.url.iter().map(|url| &url.server));
+    let mut words: Vec<String> = servers
+        .map(|it| format!("{}:{}", it.host, it.port))
+        .collect();
+    words.extend(from.url.iter().map(|url| url.path.clone()));
+    words.extend(from.zones.iter().map(Name::to_string));
+    words.sort();
+    format!(
+        "{} {} {} {}",
+        from.provider.name(),
+        from.owner,
+        from.dry_run,
+        words.join(" ")
+    )
 }

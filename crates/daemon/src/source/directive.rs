@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use portolan_config::{Position, ServerBlock};
-use portolan_feed::Wishes;
+use portolan_feed::{Board, Wishes};
 use portolan_server::{LocalLayer, LookupLog};
 use portolan_table::LayerId;
 use tokio::sync::watch;
@@ -76,6 +76,8 @@ pub(crate) struct Started {
     pub(crate) tellers: Tellers,
     /// What it wants other servers to be told, if they are told names.
     pub(crate) wishes: Option<Wishes>,
+    /// Where publishers take turns with those of other members, in a cluster.
+    pub(crate) board: Option<Board>,
 }
 
 /// Something that a source loads from: an engine, the files of a directive.

@@ -169,7 +169,9 @@ impl ContainersConfig {
         };
         let host_ips = ASKER.follow(&directive.host, context);
         host_name::serve(directive, &self.servers, host_ips.clone(), context).await;
-        let wishes = self.publishes.then(Wishes::default);
+        // Any member may be the one that publishes.
+        let shared = attachment.as_ref().map(cluster::Attachment::wishes);
+        let wishes = shared.or_else(|| self.publishes.then(Wishes::default));
         let engines = endpoints.into_iter().map(|(name, endpoint)| {
             let config = engine::config(directive, name, endpoint, &host_ips, context.layer);
             let config = docker::Config {
@@ -184,6 +186,7 @@ impl ContainersConfig {
             on_served: attachment.map(|attachment| publish(attachment, &loads, context)),
             loads,
             wishes,
+            board: member.map(cluster::Cluster::board),
             tellers: Tellers::Engines(engines),
         })
     }

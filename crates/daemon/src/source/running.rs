@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_feed::Wishes;
+use portolan_feed::{Board, Wishes};
 use portolan_table::LayerId;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -110,6 +110,11 @@ impl Source {
     /// What it wants other servers to be told, if they are told names.
     pub(crate) fn wishes(&self) -> Option<&Wishes> {
         self.started.wishes.as_ref()
+    }
+
+    /// Where publishers take turns with those of other members, in a cluster.
+    pub(crate) fn board(&self) -> Option<&Board> {
+        self.started.board.as_ref()
     }
 
     /// Waits until the first load is served or has failed.

@@ -17,6 +17,9 @@ use crate::model::Labels;
 /// Label that says whether the names of a container are published, and by which publishers.
 pub(super) const PUBLISH_LABEL: &str = "portolan.publish";
 
+/// Label that says whether Cloudflare proxies the names of a container.
+const PROXIED_LABEL: &str = "external-dns.io/cloudflare-proxied";
+
 /// What stands before the labels of external-dns.
 const PREFIX: &str = "external-dns.io/";
 
@@ -27,6 +30,8 @@ pub(crate) struct Published {
     pub(crate) records: Vec<PublishedName>,
     /// Whether they are told its other names as well.
     pub(crate) has_others: bool,
+    /// Whether Cloudflare is to proxy them, if a label says so.
+    pub(crate) proxied: Option<bool>,
     /// The publishers that this is for; none for all.
     pub(crate) publishers: Vec<Arc<str>>,
 }
@@ -70,6 +75,12 @@ pub(super) fn read(
                 let text = bounded(PUBLISH_LABEL, text, problems);
                 published.publishers = words(text).take(max_names).map(Arc::from).collect();
             }
+        }
+    }
+    if let Some(text) = labels.get(PROXIED_LABEL) {
+        published.proxied = unquoted(text).to_ascii_lowercase().parse().ok();
+        if published.proxied.is_none() {
+            problems.add(PROXIED_LABEL, text, "write true or false");
         }
     }
     let indexed = labels
@@ -268,6 +279,11 @@ mod tests {
                 "neither an address",
             ),
             ("e/hostname=a.example\ne/ttl=soon", 1, "a TTL is written"),
+            (
+                "e/hostname=a.example\ne/cloudflare-proxied=on",
+                1,
+                "true or false",
+            ),
             ("portolan.publish= ", 0, "write true, false"),
         ] {
             let (found, problems) = published(labels);

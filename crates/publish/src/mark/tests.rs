@@ -1,6 +1,7 @@
 //! Marks as the three programs write them.
 
 use super::*;
+use crate::plan::tests::places;
 
 /// A name.
 fn name(text: &str) -> Name {
@@ -18,17 +19,17 @@ fn our_marks_are_found_both_ways() {
             "_portolan-cname._any.example.org.",
         ),
     ] {
-        let place = place(&name(text), rtype).unwrap();
+        let place = places().of(&name(text), rtype).unwrap();
         assert_eq!(place.to_string(), expected);
-        assert_eq!(marked(&place), Some((name(text), rtype)));
+        assert_eq!(places().marked(&place), Some((name(text), rtype)));
     }
     for other in ["example.org", "_portolan-mx.example.org", "_portolan-a"] {
-        assert_eq!(marked(&name(other)), None, "{other}");
+        assert_eq!(places().marked(&name(other)), None, "{other}");
     }
     let long = [&"a".repeat(63); 4].map(String::as_str).join(".");
     let long = long.get(..245).unwrap();
-    assert_eq!(place(&name(long), Rtype::A), None);
-    assert_eq!(place(&name("app.example.org"), Rtype::MX), None);
+    assert_eq!(places().of(&name(long), Rtype::A), None);
+    assert_eq!(places().of(&name("app.example.org"), Rtype::MX), None);
 }
 
 #[test]

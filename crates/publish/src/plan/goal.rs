@@ -9,11 +9,12 @@ use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 
+use super::Content;
 use super::Kept;
+use super::Network;
 use super::Set;
 use super::Settings;
 use super::State;
-use crate::mark;
 
 /// What is published in the place of addresses that others are not told.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,9 +27,9 @@ pub enum Target {
 
 /// What the names of a zone are to have.
 #[derive(Debug, Default)]
-pub(super) struct Goals {
-    /// Names and what they are to have.
-    pub(super) wanted: BTreeMap<Name, Goal>,
+pub(super) struct Goals<'w> {
+    /// Names that have a goal.
+    pub(super) wanted: BTreeSet<&'w Name>,
     /// Names that are wanted and stay as they are.
     pub(super) untouched: BTreeSet<Name>,
     /// Names that are not published, and why.
@@ -44,8 +45,8 @@ pub(super) enum Goal {
     Alias {
         /// The names; of several, the one that is there is as good as any.
         targets: BTreeSet<Name>,
-        /// TTL in seconds.
-        ttl: u32,
+        /// The RRset, without its value.
+        empty: Set,
     },
 }
 
@@ -60,34 +61,45 @@ struct Merged {
     has_other_type: bool,
     /// The lowest TTL.
     ttl: Option<u32>,
+    /// Whether a source wants it proxied, if any says something.
+    proxied: Option<bool>,
 }
 
 // === impl Goals ===
 
-impl Goals {
-    /// Merges the wishes for a zone.
-    pub(super) fn of<'w>(
+impl<'w> Goals<'w> {
+    /// Merges the wishes for a zone, and hands over `each` goal: together they would be large.
+    pub(super) fn of(
         wishes: impl IntoIterator<Item = &'w Wish>,
-        apex: &Name,
+        zone: &dyn Content,
         settings: &Settings,
+        mut each: impl FnMut(&Name, &Goal),
     ) -> Self {
-        let mut merged: BTreeMap<&Name, Merged> = BTreeMap::new();
+        let mut within = Vec::new();
         let mut goals = Self::default();
         for wish in wishes {
-            if !wish.name.is_within(apex) {
+            if !wish.name.is_within(zone.apex()) {
                 goals.keep(&wish.name, State::Outside, "it is in none of the zones");
             } else if !settings.scope.has(&wish.name) {
                 goals.keep(&wish.name, State::Outside, "the configuration excludes it");
+            } else if !zone.takes(&wish.name) {
+                goals.keep(
+                    &wish.name,
+                    State::Outside,
+                    "the provider's filter excludes it",
+                );
             } else {
-                merged.entry(&wish.name).or_default().add(wish, settings);
+                within.push(wish);
             }
         }
-        for (name, merged) in merged {
-            let cannot_be_marked = mark::place(name, Rtype::CNAME)
-                .zip(mark::place(name, Rtype::AAAA))
-                .is_none()
-                || name.labels().next() == Some(mark::WILDCARD);
-            if cannot_be_marked {
+        within.sort_by_key(|&wish| &wish.name);
+        for wishes in within.chunk_by(|one, other| one.name == other.name) {
+            let (name, mut merged) = (&wishes[0].name, Merged::default());
+            for wish in wishes {
+                merged.add(wish, settings);
+            }
+            // That of an alias is the longest.
+            if settings.places.of(name, Rtype::CNAME).is_none() {
                 let why = "its name leaves no room for the mark that says that it is ours";
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Outside, why);
@@ -101,7 +113,8 @@ impl Goals {
                 let why = "others are not told addresses such as it has: write 'target'";
                 goals.keep(name, State::Private, why);
             } else {
-                goals.wanted.insert(name.clone(), merged.goal(settings));
+                goals.wanted.insert(name);
+                each(name, &merged.goal(name, settings));
             }
         }
         goals
@@ -121,6 +134,7 @@ impl Merged {
     fn add(&mut self, wish: &Wish, settings: &Settings) {
         let ttl = wish.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
+        self.proxied = self.proxied.max(wish.proxied);
         for value in &wish.data {
             let address = match value {
                 Rdata::A(v4) => IpAddr::V4(*v4),
@@ -159,28 +173,44 @@ impl Merged {
         }
     }
 
+    /// Whether Cloudflare is to proxy the name. It refuses that for private addresses.
+    fn is_proxied(&self, name: &Name, settings: &Settings) -> bool {
+        let is_public = |value: &Rdata| match value {
+            Rdata::A(v4) => Network::Public.has((*v4).into()),
+            Rdata::Aaaa(v6) => Network::Public.has(v6.to_canonical()),
+            Rdata::Cname(_) | Rdata::Ptr(_) => true,
+        };
+        settings.proxied.as_ref().is_some_and(|domains| {
+            let by_default = || domains.iter().any(|domain| domain.has(name));
+            self.proxied.unwrap_or_else(by_default) && self.data.iter().all(is_public)
+        })
+    }
+
     /// What the name is to have. Addresses beat aliases.
-    fn goal(self, settings: &Settings) -> Goal {
+    fn goal(self, name: &Name, settings: &Settings) -> Goal {
         // RFC 2181 §8: a TTL has 31 bits.
         let ttl = self.ttl.unwrap_or(settings.ttl).max(settings.min_ttl);
-        let ttl = ttl.min(0x7fff_ffff);
+        let ttl = ttl.min(settings.max_ttl).min(0x7fff_ffff);
+        let is_proxied = self.is_proxied(name, settings);
+        let empty = Set {
+            // Cloudflare chooses the TTL of what it proxies, and lists it as 1.
+            ttl: if is_proxied { 1 } else { ttl },
+            is_proxied,
+            data: Vec::new(),
+        };
         let mut sets: BTreeMap<Rtype, Set> = BTreeMap::new();
         let mut targets = BTreeSet::new();
         for value in self.data {
             match value {
                 Rdata::Cname(name) => drop(targets.insert(name)),
                 address => {
-                    let empty = || Set {
-                        ttl,
-                        data: BTreeSet::new(),
-                    };
-                    let set = sets.entry(address.rtype()).or_insert_with(empty);
-                    set.data.insert(address);
+                    let set = sets.entry(address.rtype()).or_insert_with(|| empty.clone());
+                    set.data.push(address);
                 }
             }
         }
         match sets.is_empty() {
-            true => Goal::Alias { targets, ttl },
+            true => Goal::Alias { targets, empty },
             false => Goal::Addresses(sets),
         }
     }

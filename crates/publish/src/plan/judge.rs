@@ -9,6 +9,7 @@ use portolan_proto::Rtype;
 
 use super::Change;
 use super::Kept;
+use super::Ownership;
 use super::Part;
 use super::Proof;
 use super::Set;
@@ -17,7 +18,6 @@ use super::State;
 use super::goal::Goal;
 use super::nodes::Holder;
 use super::nodes::Nodes;
-use crate::mark;
 use crate::mark::PUBLISHED;
 
 /// Decides about names.
@@ -41,6 +41,8 @@ pub(super) struct Verdict {
 struct Held {
     /// The type.
     rtype: Rtype,
+    /// Where its mark belongs.
+    place: Option<Name>,
     /// The values.
     set: Option<Set>,
     /// Whose they are.
@@ -52,16 +54,22 @@ struct Held {
 impl Judge<'_> {
     /// What becomes of a name that is wanted.
     pub(super) fn wanted(&self, name: &Name, goal: &Goal) -> Verdict {
-        let place = mark::place(name, Rtype::A);
+        let place = self.settings.places.of(name, Rtype::A);
         if self.nodes.is_hidden(name) || place.is_some_and(|place| self.nodes.is_hidden(&place)) {
             let why = "the zone hands it over to other servers (NS or DNAME), so that nobody \
                        would see it here";
             return Verdict::keep(State::Outside, why.to_owned());
         }
-        let held = PUBLISHED.map(|rtype| self.held(name, rtype));
+        let mut held = PUBLISHED.map(|rtype| self.held(name, rtype));
+        if self.settings.ownership == Ownership::None {
+            // Without marks, a record that is as we would write it counts as written by us.
+            for held in held.iter_mut().filter(|held| held.is_unmarked(goal)) {
+                held.holder = Holder::Before(self.settings.owner.clone(), Vec::new());
+            }
+        }
         match goal {
             Goal::Addresses(sets) => self.addresses(name, sets, &held),
-            Goal::Alias { targets, ttl } => self.alias(name, targets, *ttl, &held),
+            Goal::Alias { targets, empty } => self.alias(name, targets, empty, &held),
         }
     }
 
@@ -77,6 +85,7 @@ impl Judge<'_> {
     fn held(&self, name: &Name, rtype: Rtype) -> Held {
         Held {
             rtype,
+            place: self.settings.places.of(name, rtype),
             set: self.nodes.set(name, rtype),
             holder: self.nodes.holder(name, rtype),
         }
@@ -126,14 +135,21 @@ impl Judge<'_> {
     }
 
     /// A name that is an alias, beside which nothing else may be (RFC 1034 §3.6.2).
-    fn alias(&self, name: &Name, targets: &BTreeSet<Name>, ttl: u32, held: &[Held; 3]) -> Verdict {
+    fn alias(
+        &self,
+        name: &Name,
+        targets: &BTreeSet<Name>,
+        empty: &Set,
+        held: &[Held; 3],
+    ) -> Verdict {
         if name == self.nodes.apex() && !self.settings.has_apex_alias {
             let why = "a zone cannot be an alias itself: give it addresses";
             return Verdict::keep(State::Conflict, why.to_owned());
         }
         let is_apex = name == self.nodes.apex();
         let is_beside = |rtype: &Rtype| {
-            let is_fine = BESIDE.contains(rtype) || is_apex && APEX.contains(rtype);
+            // A provider answers an alias at the apex with addresses, beside all that is there.
+            let is_fine = BESIDE.contains(rtype) || is_apex;
             !PUBLISHED.contains(rtype) && !is_fine
         };
         if let Some(rtype) = self.nodes.types(name).find(is_beside) {
@@ -169,8 +185,8 @@ impl Judge<'_> {
         };
         let target = targets.iter().find(is_there).or_else(|| targets.first());
         let wanted = target.map(|target| Set {
-            ttl,
             data: [Rdata::Cname(target.clone())].into(),
+            ..*empty
         });
         let gone = addresses.iter().filter_map(|held| match held.holder {
             Holder::Us(_) => held.part(None),
@@ -185,7 +201,8 @@ impl Judge<'_> {
 
     /// The change of these parts, if there is one. Marks of other programs go with it that
     /// no type needs any more.
-    fn change(&self, name: &Name, parts: Vec<Part>, held: &[Held; 3]) -> Option<Change> {
+    fn change(&self, name: &Name, mut parts: Vec<Part>, held: &[Held; 3]) -> Option<Change> {
+        parts.shrink_to_fit();
         let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
         let mut retired: Vec<Proof> = Vec::new();
         let mut needed: Vec<Proof> = Vec::new();
@@ -224,6 +241,20 @@ impl Verdict {
 // === impl Held ===
 
 impl Held {
+    /// Whether it is what is wanted, and nobody has marked it.
+    fn is_unmarked(&self, goal: &Goal) -> bool {
+        let (Holder::Nobody, Some(set)) = (&self.holder, &self.set) else {
+            return false;
+        };
+        match goal {
+            Goal::Addresses(sets) => sets.get(&self.rtype).is_some_and(|it| it.data == set.data),
+            Goal::Alias { targets, .. } => set
+                .data
+                .iter()
+                .all(|value| matches!(value, Rdata::Cname(name) if targets.contains(name))),
+        }
+    }
+
     /// Why the name cannot have what is wanted because of this type, which may be wanted
     /// itself.
     fn blocks(&self, is_wanted: bool) -> Option<Kept> {
@@ -265,6 +296,7 @@ impl Held {
         let is_ours = is_marked || after.is_some();
         is_ours.then(|| Part {
             rtype: self.rtype,
+            place: self.place.clone(),
             before: self.set.clone(),
             proof,
             is_marked,
@@ -275,6 +307,3 @@ impl Held {
 
 /// Types that an alias may have beside it: those that sign it (RFC 4035 §2.5).
 const BESIDE: [Rtype; 3] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3];
-
-/// Types that every zone has, also one that is an alias by the grace of its provider.
-const APEX: [Rtype; 2] = [Rtype::SOA, Rtype::NS];

@@ -43,7 +43,7 @@ impl Networks {
 
 impl Network {
     /// Whether an address is one of them.
-    fn has(self, address: IpAddr) -> bool {
+    pub(super) fn has(self, address: IpAddr) -> bool {
         match (self, address) {
             (Self::Any, _) => true,
             (Self::Public, IpAddr::V4(v4)) => is_public_v4(v4),

@@ -1,12 +1,10 @@
 //! The content of a zone, and whose it is.
 
-use std::collections::BTreeMap;
-
 use portolan_proto::Name;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
-use portolan_zone::Zone;
 
+use super::Content;
 use super::Kept;
 use super::Proof;
 use super::Set;
@@ -18,8 +16,10 @@ use crate::mark;
 pub(super) struct Nodes<'z> {
     /// The name that all others are below.
     apex: &'z Name,
-    /// RRsets by name.
-    sets: BTreeMap<Name, Vec<RrsetRef<'z>>>,
+    /// The zone.
+    zone: &'z dyn Content,
+    /// RRsets, in the order of their names.
+    sets: Vec<(Name, RrsetRef<'z>)>,
     /// Who we are, and whose records are taken over.
     settings: &'z Settings,
 }
@@ -42,21 +42,29 @@ pub(super) enum Holder {
 
 impl<'z> Nodes<'z> {
     /// Takes a zone.
-    pub(super) fn of(zone: &'z Zone, settings: &'z Settings) -> Self {
-        let mut sets: BTreeMap<Name, Vec<RrsetRef<'z>>> = BTreeMap::new();
-        for (name, set) in zone.rrsets() {
-            sets.entry(name).or_default().push(set);
-        }
+    pub(super) fn of(zone: &'z dyn Content, settings: &'z Settings) -> Self {
+        let mut sets: Vec<_> = zone.rrsets().collect();
+        sets.sort_by(|(one, _), (other, _)| one.cmp(other));
         Self {
             apex: zone.apex(),
+            zone,
             sets,
             settings,
         }
     }
 
-    /// Its names.
+    /// Its names, each once a type.
     pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
-        self.sets.keys()
+        self.sets.iter().map(|(name, _)| name)
+    }
+
+    /// The RRsets of a name.
+    fn at(&self, name: &Name) -> impl Iterator<Item = RrsetRef<'z>> {
+        let first = self.sets.partition_point(|(owner, _)| owner < name);
+        self.sets
+            .iter()
+            .skip(first)
+            .map_while(move |(owner, set)| (owner == name).then_some(*set))
     }
 
     /// The name of the zone.
@@ -66,19 +74,17 @@ impl<'z> Nodes<'z> {
 
     /// The types that a name has.
     pub(super) fn types(&self, name: &Name) -> impl Iterator<Item = Rtype> {
-        let sets = self.sets.get(name).into_iter().flatten();
-        sets.map(|set| set.rtype())
+        self.at(name).map(|set| set.rtype())
     }
 
     /// The values of a name and type that is published.
     pub(super) fn set(&self, name: &Name, rtype: Rtype) -> Option<Set> {
-        Set::read(self.raw(name, rtype)?)
+        Set::read(self.raw(name, rtype)?, self.zone.is_proxied(name, rtype))
     }
 
     /// The RRset of a name and type.
     fn raw(&self, name: &Name, rtype: Rtype) -> Option<RrsetRef<'z>> {
-        let mut sets = self.sets.get(name)?.iter();
-        sets.find(|set| set.rtype() == rtype).copied()
+        self.at(name).find(|set| set.rtype() == rtype)
     }
 
     /// Whether another zone begins at a name or above it, or a DNAME above it hides it.
@@ -96,7 +102,7 @@ impl<'z> Nodes<'z> {
 
     /// Whose an RRset is.
     pub(super) fn holder(&self, name: &Name, rtype: Rtype) -> Holder {
-        let Some(place) = mark::place(name, rtype) else {
+        let Some(place) = self.settings.places.of(name, rtype) else {
             return Holder::Nobody;
         };
         let at_place = self.raw(&place, Rtype::TXT);
@@ -163,9 +169,9 @@ impl<'z> Nodes<'z> {
     /// The names of RRsets that are ours, each once a type, also where only the mark is
     /// left.
     pub(super) fn owned(&self) -> impl Iterator<Item = Name> {
-        self.sets.iter().filter_map(|(place, sets)| {
-            let (name, rtype) = mark::marked(place)?;
-            let is_marked = sets.iter().any(|set| set.rtype() == Rtype::TXT);
+        self.sets.iter().filter_map(|(place, set)| {
+            let (name, rtype) = self.settings.places.marked(place)?;
+            let is_marked = set.rtype() == Rtype::TXT;
             let is_ours = is_marked && matches!(self.holder(&name, rtype), Holder::Us(_));
             is_ours.then_some(name)
         })

@@ -5,6 +5,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
+use super::tests::places;
 use super::tests::settings;
 use super::*;
 use crate::model::Model;
@@ -113,7 +114,7 @@ impl World {
 
     /// Adds a mark of ours, or of another owner.
     fn mark(&mut self, name: &Name, rtype: Rtype, owner: &str) {
-        let place = mark::place(name, rtype).unwrap();
+        let place = places().of(name, rtype).unwrap();
         if !self.model.0.contains_key(&(place.clone(), Rtype::TXT)) {
             self.model.add_text(&place, &mark::text(owner));
         }
@@ -121,11 +122,11 @@ impl World {
 
     /// Whether an RRset may be changed, as those who made it see it.
     fn may_change(&self, name: &Name, rtype: Rtype, wishes: &[Wish]) -> bool {
-        if let Some((marked, of)) = mark::marked(name) {
+        if let Some((marked, of)) = places().marked(name) {
             let set = self
                 .model
                 .0
-                .get(&(mark::place(&marked, of).unwrap(), Rtype::TXT));
+                .get(&(places().of(&marked, of).unwrap(), Rtype::TXT));
             let is_own = |rdata: &Vec<u8>| mark::joined(rdata) == Some(mark::text("home"));
             return set.is_some_and(|(_, data)| data.iter().all(is_own));
         }
@@ -135,7 +136,7 @@ impl World {
         // The mark of that program stands for all addresses and aliases of a name.
         let place = format!("external-dns-docker-owner.{name}").parse().unwrap();
         let was_taken = self.model.0.contains_key(&(place, Rtype::TXT));
-        let place = mark::place(name, rtype);
+        let place = places().of(name, rtype);
         let mark = place.and_then(|place| self.model.0.get(&(place, Rtype::TXT)));
         let is_marked = |owner: &str| {
             let is_it = |rdata: &Vec<u8>| mark::joined(rdata) == Some(mark::text(owner));
@@ -189,6 +190,7 @@ fn wishes(random: &mut StdRng) -> Vec<Wish> {
                 data
             },
             ttl,
+            proxied: None,
             publishers: Vec::new(),
         }
     };
@@ -201,8 +203,9 @@ fn a_plan_is_complete_touches_only_ours_and_knows_no_order() {
         min_ttl: 10,
         ..settings()
     };
+    let zones = std::env::var("PORTOLAN_RANDOM_ZONES").map_or(ZONES, |it| it.parse().unwrap());
     let mut changed = 0;
-    for seed in 0..ZONES {
+    for seed in 0..zones {
         let random = &mut StdRng::seed_from_u64(seed);
         let (world, mut wishes) = (World::new(random), wishes(random));
         let planned = plan(&wishes, &world.model.zone(), &settings);

@@ -49,7 +49,7 @@ impl Scope {
 
 impl Domain {
     /// Whether a name is within.
-    fn has(&self, name: &Name) -> bool {
+    pub(super) fn has(&self, name: &Name) -> bool {
         name.is_within(&self.name) && !(self.is_below && *name == self.name)
     }
 }

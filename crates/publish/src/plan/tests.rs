@@ -28,7 +28,16 @@ pub(crate) fn settings() -> Settings {
             owner: "dock".to_owned(),
         }],
         seal: None,
+        max_ttl: u32::MAX,
+        proxied: None,
+        ownership: Ownership::Txt,
+        places: places(),
     }
+}
+
+/// Where marks are by default.
+pub(crate) fn places() -> Places {
+    Places::new("_portolan-%{record_type}", "_any")
 }
 
 /// A name below the zone, or the zone itself.
@@ -70,6 +79,7 @@ pub(crate) fn wishes(of: &Name, text: &str) -> Vec<Wish> {
             ttl: ttls
                 .first()
                 .map(|ttl| ttl.trim_matches('/').parse().unwrap()),
+            proxied: None,
             publishers: Vec::new(),
         }
     };
@@ -87,7 +97,7 @@ fn put(model: &mut Model, of: &Name, text: &str) {
         let rtype: Rtype = words.next().unwrap().parse().unwrap();
         let (mut ttl, mut data) = (300, Vec::new());
         for word in words {
-            let place = mark::place(of, rtype);
+            let place = places().of(of, rtype);
             match word {
                 "[me]" => model.add_text(&place.unwrap(), &mark::text("home")),
                 "[you]" => model.add_text(&place.unwrap(), &mark::text("away")),
@@ -126,7 +136,7 @@ fn shown(model: &Model, of: &Name) -> String {
         Rtype::NS,
     ] {
         let set = model.0.get(&(of.clone(), rtype));
-        let place = mark::place(of, rtype);
+        let place = places().of(of, rtype);
         let mark = place.and_then(|place| model.0.get(&(place, Rtype::TXT)));
         if set.is_none() && mark.is_none() || *of == Model::apex() && rtype == Rtype::NS {
             continue;
@@ -308,6 +318,7 @@ fn spelling_makes_no_change() {
         name: "App.Example.ORG.".parse().unwrap(),
         data: vec![Rdata::Aaaa("2001:DB8:0::1".parse().unwrap())],
         ttl: None,
+        proxied: None,
         publishers: Vec::new(),
     };
     let mut model = Model::new();
@@ -463,7 +474,7 @@ fn a_mark_beside_other_texts_proves_nothing() {
     // What stands beside ours would go with it.
     let mut model = Model::new();
     put(&mut model, &name("app"), "A 1 [me]");
-    let place = mark::place(&name("app"), Rtype::A).unwrap();
+    let place = places().of(&name("app"), Rtype::A).unwrap();
     model.add_text(&place, "by hand");
     for wanted in ["A 2", ""] {
         let wanted = wishes(&name("app"), wanted);

@@ -5,6 +5,9 @@ use std::sync::MutexGuard;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 
+use portolan_feed::Board;
+use portolan_feed::Turn;
+use portolan_feed::Wishes;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_zone::Zone;
@@ -25,6 +28,8 @@ struct Server {
     model: Arc<Mutex<Model>>,
     /// Whether it fails.
     is_down: Arc<AtomicBool>,
+    /// Whether its answers to changes are lost.
+    is_mute: bool,
 }
 
 // === impl Server ===
@@ -39,6 +44,7 @@ impl Server {
         Self {
             model: Arc::new(Mutex::new(model)),
             is_down: Arc::default(),
+            is_mute: false,
         }
     }
 
@@ -56,6 +62,12 @@ impl Server {
 }
 
 impl Provider for Server {
+    type Content = Zone;
+
+    fn finds_all(&self, _: &Name) -> bool {
+        false
+    }
+
     async fn list(&mut self, zone: &Name, questions: &Questions) -> Result<Arc<Zone>, Failure> {
         if self.is_down.load(Ordering::Relaxed) {
             return Err(Failure::Server(Rcode::SERVFAIL));
@@ -75,8 +87,8 @@ impl Provider for Server {
             made.map_or(Outcome::Outdated, |()| Outcome::Done)
         });
         Applied {
-            outcomes: outcomes.collect(),
-            failure: None,
+            outcomes: outcomes.filter(|_| !self.is_mute).collect(),
+            failure: self.is_mute.then_some(Failure::Late(Duration::ZERO)),
         }
     }
 
@@ -161,5 +173,57 @@ async fn what_is_confirmed_is_what_was_held() {
         reconcile(&mut publisher, &mut zone, &[]).await.unwrap();
         assert_eq!(server.has(&first).len(), 0);
         assert_eq!(server.has(&second).len(), 8);
+    }
+}
+
+#[tokio::test]
+async fn a_name_that_came_back_by_a_change_whose_answer_was_lost_is_not_contested() {
+    let (names, server) = (names("app", 1), Server::with(&[]));
+    let (mut publisher, mut zone) = start(&server);
+    for _ in 0..4 {
+        publisher.provider.is_mute = true;
+        reconcile(&mut publisher, &mut zone, &names)
+            .await
+            .unwrap_err();
+        publisher.provider.is_mute = false;
+        reconcile(&mut publisher, &mut zone, &[]).await.unwrap();
+        assert_eq!(server.has(&names).len(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
+    let names = names("app", 1);
+    let server = Server::with(&names);
+    server.is_down.store(true, Ordering::Relaxed);
+    let (mut publisher, mut zone) = start(&server);
+    let (board, wishes) = (Board::default(), Wishes::default());
+    zone.ours.extend(names.clone());
+    publisher.zones.push(zone);
+    publisher.wanted = wishes.listen();
+    publisher.join(board.clone(), "job");
+    let offer_after = async |seconds| {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        board.offers.borrow().clone().pop_first().unwrap()
+    };
+    let cluster = async {
+        let (job, _) = offer_after(1).await;
+        let give = |turn| {
+            board
+                .others
+                .send_modify(|it| it.turns = [(job, turn)].into());
+        };
+        give(Turn::Ours);
+        assert_eq!(offer_after(1).await, (job, true));
+        assert_eq!(offer_after(10).await, (job, false));
+        give(Turn::Of("other".to_owned()));
+        server.is_down.store(false, Ordering::Relaxed);
+        assert_eq!(offer_after(290).await, (job, false));
+        assert_eq!(offer_after(20).await, (job, true));
+        assert_eq!(server.has(&names).len(), 1);
+    };
+    tokio::select! {
+        () = publisher.run(async {}, watch::channel(0).1) => panic!("it has ended"),
+        () = cluster => {}
     }
 }

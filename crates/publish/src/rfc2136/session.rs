@@ -1,5 +1,6 @@
 //! A connection to a server, for one question at a time.
 
+use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
@@ -11,6 +12,7 @@ use portolan_proto::Rcode;
 use portolan_proto::ResponseWriter;
 use portolan_proto::Rtype;
 use portolan_proto::Signature;
+use portolan_transport::Stream;
 use portolan_tsig::Exchange;
 use portolan_tsig::Key;
 use portolan_tsig::Unverified;
@@ -22,15 +24,18 @@ use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ProtocolVersion;
+use tokio_rustls::rustls::pki_types::ServerName;
 
+use super::Config;
 use super::Failure;
 use super::Server;
 
 /// A connection.
-#[derive(Debug)]
 pub(super) struct Session {
     /// The stream.
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     /// What messages are signed with.
     key: Option<Key>,
     /// How long an answer may take.
@@ -58,11 +63,8 @@ const BADTIME: [u8; 2] = 18_u16.to_be_bytes();
 
 impl Session {
     /// Connects to the first of the addresses that a server has.
-    pub(super) async fn open(
-        server: &Server,
-        key: Option<Key>,
-        patience: Duration,
-    ) -> Result<Self, Failure> {
+    pub(super) async fn open(server: &Server, config: &Config) -> Result<Self, Failure> {
+        let (key, patience) = (config.key.clone(), config.timeout);
         let connecting = async {
             let host = (server.host.as_str(), server.port);
             let addresses = tokio::net::lookup_host(host).await;
@@ -82,6 +84,13 @@ impl Session {
         let stream = stream.unwrap_or(Err(Failure::Late(patience)))?;
         // Each message is written at once.
         stream.set_nodelay(true)?;
+        let stream = match config.is_encrypted {
+            true => {
+                let encrypted = timeout(patience, Box::pin(encrypt(stream, server, config))).await;
+                encrypted.unwrap_or(Err(Failure::Late(patience)))?
+            }
+            false => Box::new(stream),
+        };
         Ok(Self {
             stream,
             key,
@@ -168,7 +177,11 @@ impl Session {
         let length = u16::try_from(octets.len());
         let length = length.map_err(|_| Failure::Malformed("a question that is too long"))?;
         let framed = [&length.to_be_bytes(), &octets[..]].concat();
-        let sent = timeout(self.patience, self.stream.write_all(&framed)).await;
+        let sending = async {
+            self.stream.write_all(&framed).await?;
+            self.stream.flush().await
+        };
+        let sent = timeout(self.patience, sending).await;
         sent.map_err(|_| Failure::Late(self.patience))??;
         Ok(Question {
             id: u16::from_be_bytes(id),
@@ -266,4 +279,24 @@ fn clock(message: &[u8]) -> Option<i64> {
 fn unix_seconds() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_secs())
+}
+
+/// Begins TLS as RFC 9103 §7.1 and §7.2 ask for it: the protocol `dot`, and version 1.3.
+async fn encrypt(
+    stream: TcpStream,
+    server: &Server,
+    config: &Config,
+) -> Result<Box<dyn Stream>, Failure> {
+    let mut tls = crate::tls::trusting(config.authorities.as_deref())?;
+    tls.alpn_protocols = vec![b"dot".to_vec()];
+    let name = ServerName::try_from(server.host.clone());
+    let name = name.map_err(|error| Failure::Tls(error.to_string()))?;
+    let stream = TlsConnector::from(Arc::new(tls))
+        .connect(name, stream)
+        .await;
+    let stream = stream.map_err(|error| Failure::Tls(error.to_string()))?;
+    match stream.get_ref().1.protocol_version() {
+        Some(ProtocolVersion::TLSv1_3) => Ok(Box::new(stream)),
+        _ => Err(Failure::Tls("the server has no TLS 1.3".to_owned())),
+    }
 }

@@ -50,6 +50,8 @@ async fn with(judge: impl Fn(&[u8]) -> Rcode + Send + Sync + 'static) -> Rfc2136
         owner: "home".to_owned(),
         timeout: Duration::from_secs(10),
         no_transfer: false,
+        is_encrypted: false,
+        authorities: None,
     })
 }
 
@@ -134,7 +136,7 @@ async fn what_was_made_before_a_failure_is_known() {
     let apex = Model::apex();
     server.list(&apex, &Questions::default()).await.unwrap();
     let applied = server.apply(&apex, &changes(&labels), false).await;
-    assert_eq!(applied.outcomes, [Outcome::Done; MOST_NAMES]);
+    assert_eq!(applied.outcomes, [const { Outcome::Done }; MOST_NAMES]);
     assert!(
         matches!(applied.failure, Some(Failure::Server(Rcode::SERVFAIL))),
         "{applied:?}"
@@ -150,10 +152,10 @@ async fn one_name_that_is_refused_is_no_failure_where_others_were_taken() {
     .await;
     let apex = Model::apex();
     server.list(&apex, &Questions::default()).await.unwrap();
-    let refused = Outcome::Refused(Rcode::REFUSED);
+    let refused = || Outcome::Refused("REFUSED".to_owned());
     for (labels, is_known, outcomes) in [
-        (&["bad"][..], true, &[refused][..]),
-        (&["bad", "good"], false, &[refused, Outcome::Done]),
+        (&["bad"][..], true, &[refused()][..]),
+        (&["bad", "good"], false, &[refused(), Outcome::Done]),
         // The key may not change anything, as far as anybody can tell.
         (&["bad"], false, &[]),
     ] {

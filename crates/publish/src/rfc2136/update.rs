@@ -124,7 +124,7 @@ impl Update {
                 let gone = Edit::DeleteSet(name.clone(), part.rtype);
                 update.edits.push(gone);
             }
-            let place = mark::place(name, part.rtype).filter(|_| part.is_marked);
+            let place = part.place.clone().filter(|_| part.is_marked);
             let gone = place.map(|place| Edit::DeleteSet(place, Rtype::TXT));
             update.edits.extend(gone);
         }
@@ -148,7 +148,7 @@ impl Update {
             .parts
             .iter()
             .filter(|part| part.after.is_some() && !part.is_marked);
-        let places = new.filter_map(|part| mark::place(&change.name, part.rtype));
+        let places = new.filter_map(|part| part.place.clone());
         let free = places.filter(|place| !seen.contains(place));
         let free = free.map(|place| Prerequisite::NoSet(place, Rtype::TXT));
         self.prerequisites.extend(free);
@@ -170,7 +170,7 @@ impl Update {
                 self.edits.push(add);
             }
         }
-        let place = mark::place(name, part.rtype).filter(|_| !part.is_marked);
+        let place = part.place.clone().filter(|_| !part.is_marked);
         let text = mark::rdata(&mark::text(owner));
         let mark = place.map(|place| Edit::Add(place, Rtype::TXT, after.ttl, text));
         self.edits.extend(mark);

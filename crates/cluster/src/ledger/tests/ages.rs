@@ -8,6 +8,7 @@ const FIRST: Features = Features {
     standby: false,
     derived: false,
     zones: false,
+    wishes: false,
 };
 
 #[test]
@@ -118,7 +119,7 @@ fn who_was_told_less_of_a_set_is_not_asked_for_it() {
 fn what_is_of_an_unknown_kind_is_passed_over() {
     let mut bench = Bench::new();
     let a = bench.with_a();
-    let unknown = [1, 8, 3, 1, 2, 3];
+    let unknown = [1, 99, 3, 1, 2, 3];
     let known = delta(&a, 2, vec![put(8)]).encode();
     let actions = bench.act(|ledger, now| ledger.receive(&unknown, now));
     assert_eq!(actions.notices, []);

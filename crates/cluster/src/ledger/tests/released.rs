@@ -13,6 +13,7 @@ const FIRST: Features = Features {
     standby: false,
     derived: false,
     zones: false,
+    wishes: false,
 };
 
 #[test]

@@ -25,6 +25,7 @@ use crate::directive::docker_cluster::parse_ttl;
 use crate::directive::tsig;
 use crate::duration::SignedDuration;
 use crate::env::Env;
+use crate::key::DEFAULT_PORT;
 use crate::position::Located;
 use crate::zone::zones_of;
 
@@ -57,7 +58,7 @@ const IDLE: [(&str, &str, &str); 6] = [
         "",
         "write 'publish' into the Corefile",
     ),
-    ("once", "false", "unset it: this server goes on"),
+    ("once", "false", "run 'portolan publish --once'"),
     ("metrics-path", "/metrics", "metrics are at /metrics"),
     (
         "docker-tls-ca",
@@ -112,8 +113,8 @@ pub(crate) fn add_from_environment(
     let position = docker.position.clone();
     if docker.cluster.enabled {
         let message = format!(
-            "{}... has no effect: a cluster has no common publisher yet, and each member would \
-             delete the names of the others",
+            "{}... has no effect: in a cluster one member publishes for all, so write the same \
+             'publish' into the Corefile of each",
             variable(SERVER)
         );
         sink.warn(&position, message);
@@ -179,7 +180,8 @@ fn publisher(
         publish.name = name.to_ascii_lowercase().replace('_', "-");
     }
     let host = one.text("host").ok_or_else(|| one.missing("host"))?;
-    let mut server = values::server(&host).map_err(|error| one.invalid("host", &error))?;
+    let mut server =
+        values::server(&host, DEFAULT_PORT).map_err(|error| one.invalid("host", &error))?;
     if let Some(port) = one.text("port") {
         let port = port.parse().ok().filter(|port| *port != 0);
         server.port = port.ok_or_else(|| one.invalid("port", "a port is 1 to 65535"))?;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::Path;
+use std::path::PathBuf;
 
 use portolan_proto::Name;
 use portolan_tsig::Algorithm;
@@ -27,6 +28,35 @@ pub(super) struct Named {
 /// What external-dns encrypts its marks with. Not shown.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct AdoptKey(Vec<u8>);
+
+/// Who we are at Cloudflare or Gandi. Not shown.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct PublishToken {
+    /// The token, as it was read.
+    secret: String,
+    /// The file that has it, if one has.
+    file: Option<PathBuf>,
+}
+
+// === impl PublishToken ===
+
+impl PublishToken {
+    /// The token, as it was read.
+    pub fn secret(&self) -> &str {
+        &self.secret
+    }
+
+    /// The token as its file has it now; `None` if it cannot be read.
+    pub fn read_again(&self) -> Option<String> {
+        bare_token(&key_file::read_text(self.file.as_deref()?).ok()?)
+    }
+}
+
+impl fmt::Debug for PublishToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PublishToken(..)")
+    }
+}
 
 // === impl AdoptKey ===
 
@@ -131,6 +161,46 @@ pub(super) fn key(
         key: Key::new(named.name, named.algorithm, &secret),
         file: None,
     }))
+}
+
+/// The token of a publisher: in a file, in its own variable, or in the provider's `usual` one.
+pub(super) fn token(
+    scope: &mut Scope<'_>,
+    directive: &Directive,
+    publisher: &str,
+    usual: &str,
+    file: Option<Token>,
+) -> Result<PublishToken, ConfigError> {
+    let (plugin, at) = (scope.plugin, file.as_ref().unwrap_or(&directive.name));
+    let error = |message: String| ConfigError::plugin(plugin, &at.position, message);
+    let own = variable_of(publisher);
+    let text = scope.variable(&own).or_else(|| scope.variable(usual));
+    let named = text.as_ref().and_then(|text| text.strip_prefix("file:"));
+    let file = file
+        .as_ref()
+        .map(|file| file.text.as_str())
+        .or(named)
+        .map(|it| scope.path(it));
+    let text = match &file {
+        Some(path) => {
+            warn_of_readers(scope, at, path);
+            key_file::read_text(path).map_err(|why| format!("{}: {why}", path.display()))
+        }
+        None => text.ok_or_else(|| {
+            format!("no token: write 'token_file FILE', or set the variable {usual} or {own}")
+        }),
+    };
+    let secret = bare_token(&text.map_err(error)?);
+    let message = "the token is empty, or more than one word: give the token alone";
+    let secret = secret.ok_or_else(|| error(message.to_owned()))?;
+    Ok(PublishToken { secret, file })
+}
+
+/// A token without the white space around it.
+fn bare_token(text: &str) -> Option<String> {
+    let text = text.trim();
+    let is_word = !text.is_empty() && text.bytes().all(|octet| octet.is_ascii_graphic());
+    is_word.then(|| text.to_owned())
 }
 
 /// The variable that may have the secret of a publisher.

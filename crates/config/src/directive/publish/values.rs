@@ -15,7 +15,6 @@ use super::PublishPolicy;
 use super::PublishServer;
 use super::PublishTarget;
 use crate::address::split_host_port;
-use crate::key::DEFAULT_PORT;
 use crate::notation::hostname;
 
 /// The shortest and the longest that a time may be.
@@ -52,7 +51,7 @@ impl Bounds {
 }
 
 /// A server, with a port or without.
-pub(super) fn server(text: &str) -> Result<PublishServer, String> {
+pub(super) fn server(text: &str, default_port: u16) -> Result<PublishServer, String> {
     let wrong = || {
         format!(
             "'{text}' is no server: write an address or a name, as in 192.0.2.53 or ns.example.org:5300"
@@ -63,7 +62,7 @@ pub(super) fn server(text: &str) -> Result<PublishServer, String> {
             let port = port.parse().ok().filter(|port| *port != 0);
             (host, port.ok_or_else(wrong)?)
         }
-        _ => (text, DEFAULT_PORT),
+        _ => (text, default_port),
     };
     let is_host = host.parse::<IpAddr>().is_ok() || hostname(host).is_some();
     let host = host.to_owned();

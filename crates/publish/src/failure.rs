@@ -66,6 +66,33 @@ pub enum Failure {
     /// What comes cannot be read.
     #[error("the answer cannot be read: {0}")]
     Malformed(&'static str),
+    /// There is no TLS with it.
+    #[error("TLS fails: {0}")]
+    Tls(String),
+    /// It does not know the token.
+    #[error("the provider does not accept the token: it answers {0}")]
+    Token(String),
+    /// The token lacks a right.
+    #[error("the token has no right to do this: the provider answers {0}")]
+    Forbidden(String),
+    /// The token does not show a zone.
+    #[error("the provider has no zone {0} for this token")]
+    UnknownZone(String),
+    /// It does not speak the provider's protocol.
+    #[error("the address is not that of the provider's API: it answers {0}")]
+    NoApi(String),
+    /// It wants no requests for a while.
+    #[error("the provider limits requests: none is sent for {0:.0?}")]
+    Limited(Duration),
+    /// It fails, in the words of HTTP.
+    #[error("the provider answers {0}")]
+    Status(String),
+    /// Its list is not all of the zone.
+    #[error("the list of records is incomplete, or changed while it was read")]
+    Incomplete,
+    /// What is ours cannot be found without knowing the names.
+    #[error("our records cannot be listed: the zone is not handed over, or has no marks")]
+    Unlisted,
 }
 
 // === impl Failure ===
@@ -98,6 +125,20 @@ impl Failure {
                 "allow the key to update the zone (BIND: update-policy { grant NAME zonesub \
                  ANY; };)"
             }
+            Self::Tls(_) => {
+                "check that the server speaks TLS at this port, the name in its \
+                 certificate, this host's clock, and the authority ('tls CA-FILE' or SSL_CERT_FILE)"
+            }
+            Self::Token(_) => "check that the token is complete and has not expired",
+            Self::Forbidden(_) => {
+                "check that the token has not expired, and let it read the zone and edit its \
+                 records (Cloudflare: Zone:Read and DNS:Edit)"
+            }
+            Self::UnknownZone(_) => "check 'zone', and which zones the token is for",
+            Self::NoApi(_) => "check the URL behind 'publish', with its port and path",
+            Self::Limited(_) => "raise 'interval', or see what else uses this account",
+            Self::Unlisted => "allow the transfer and leave out 'no_axfr', or delete them by hand",
+            Self::Status(_) | Self::Incomplete => "",
             Self::Server(_) => "the log of the server says more",
             Self::Io(_) | Self::Late(_) | Self::Broken(_) | Self::Malformed(_) => "",
         }

@@ -1,0 +1,248 @@
+//! What differs between providers: addresses, defaults, and properties of their own.
+
+use std::net::IpAddr;
+
+use portolan_proto::Name;
+
+use super::Publish;
+use super::PublishDomain;
+use super::PublishServer;
+use super::read;
+use super::read_all;
+use super::values;
+use crate::diagnostic::ConfigError;
+use crate::key::DEFAULT_PORT;
+use crate::scope::Scope;
+use crate::words::Words;
+
+/// What a publisher speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PublishProvider {
+    /// Dynamic updates.
+    Rfc2136,
+    /// Cloudflare's API.
+    Cloudflare,
+    /// Gandi's API.
+    Gandi,
+    /// The webhook protocol of external-dns.
+    Webhook,
+}
+
+/// Where an API is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublishUrl {
+    /// Whether it is HTTPS.
+    pub is_encrypted: bool,
+    /// The server.
+    pub server: PublishServer,
+    /// The path, without a final slash.
+    pub path: String,
+}
+
+/// What says that a record is ours.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PublishOwnership {
+    /// A TXT record.
+    Txt,
+    /// Its comment.
+    Comment,
+    /// Only the memory of the process.
+    None,
+}
+
+/// The port of DNS over TLS (RFC 9103 §7.3).
+const TLS_PORT: u16 = 853;
+
+/// Stands for the type in `txt_prefix`.
+const TYPE: &str = "%{record_type}";
+
+// === impl PublishProvider ===
+
+impl PublishProvider {
+    /// Its name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Rfc2136 => "rfc2136",
+            Self::Cloudflare => "cloudflare",
+            Self::Gandi => "gandi",
+            Self::Webhook => "webhook",
+        }
+    }
+
+    /// The provider of a name.
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let mut all = [Self::Rfc2136, Self::Cloudflare, Self::Gandi, Self::Webhook].into_iter();
+        all.find(|provider| provider.name() == text).ok_or_else(|| {
+            format!("unknown provider '{text}': write rfc2136, cloudflare, gandi or webhook")
+        })
+    }
+
+    /// Gives a publisher this provider and its defaults.
+    pub(super) fn choose(self, publish: &mut Publish) {
+        publish.provider = self;
+        publish.name = self.name().to_owned();
+        if self == Self::Cloudflare {
+            publish.ownership = PublishOwnership::Comment;
+        }
+    }
+
+    /// The usual variable of its token, if it is a public service.
+    pub(super) fn variable(self) -> Option<&'static str> {
+        match self {
+            Self::Cloudflare => Some("CF_API_TOKEN"),
+            Self::Gandi => Some("GANDI_PAT"),
+            Self::Rfc2136 | Self::Webhook => None,
+        }
+    }
+
+    /// Refuses a property that only other providers have.
+    pub(super) fn check(self, property: &str) -> Result<(), String> {
+        let providers: &[Self] = match property {
+            "key" | "key_file" | "no_axfr" | "tls" => &[Self::Rfc2136],
+            "token_file" => &[Self::Cloudflare, Self::Gandi],
+            "zone_id" | "proxied" | "comment" | "ownership comment" => &[Self::Cloudflare],
+            "sharing_id" => &[Self::Gandi],
+            "ownership none" => &[Self::Webhook],
+            _ => return Ok(()),
+        };
+        if providers.contains(&self) {
+            return Ok(());
+        }
+        let names: Vec<&str> = providers.iter().map(|provider| provider.name()).collect();
+        Err(format!(
+            "'{property}' is for {}, not for {}: leave it out",
+            names.join(" and "),
+            self.name()
+        ))
+    }
+}
+
+/// Reads what stands behind the provider, once the properties are known.
+pub(super) fn read_addresses(
+    words: &mut Words<'_>,
+    publish: &mut Publish,
+) -> Result<(), ConfigError> {
+    let usual = match publish.provider {
+        PublishProvider::Rfc2136 => {
+            let port = if publish.tls { TLS_PORT } else { DEFAULT_PORT };
+            publish.servers = read_all(words, |text| values::server(text, port))?;
+            return Ok(());
+        }
+        PublishProvider::Cloudflare => "https://api.cloudflare.com/client/v4",
+        PublishProvider::Gandi => "https://api.gandi.net/v5/livedns",
+        PublishProvider::Webhook => "http://127.0.0.1:8888",
+    };
+    // What was written is not repeated: it may have a password.
+    let url = url(words.take().map_or(usual, |token| &token.text));
+    let url = url
+        .ok_or_else(|| words.error(format!("write a URL as in {usual}, without user or query")))?;
+    let is_local = url
+        .server
+        .host
+        .parse()
+        .is_ok_and(|it: IpAddr| it.is_loopback());
+    if publish.provider.variable().is_some() && !url.is_encrypted && !is_local {
+        return Err(words.error("the token would cross the network in the clear: write https://"));
+    }
+    publish.url = Some(url);
+    words.end()
+}
+
+/// Reads a property that concerns the provider, or the marks there.
+pub(super) fn read_property(
+    words: &mut Words<'_>,
+    scope: &Scope<'_>,
+    publish: &mut Publish,
+) -> Result<(), ConfigError> {
+    match words.current().text.as_str() {
+        "ownership" => publish.ownership = read(words, |text| ownership(text, publish.provider))?,
+        "txt_prefix" => publish.txt_label = read(words, prefix)?,
+        "txt_wildcard" => publish.txt_wildcard = read(words, label)?,
+        "txt_suffix" => {
+            return Err(words.error(
+                "a mark with a suffix cannot stand for the zone itself: write 'txt_prefix', and \
+                 'adopt' for marks that are there",
+            ));
+        }
+        "names" => {
+            return Err(words.error(
+                "only what a label asks for is published: leave it out, and label containers \
+                 portolan.publish=true",
+            ));
+        }
+        "tls" => {
+            publish.tls = true;
+            publish.authorities = words.take().map(|file| scope.path(&file.text));
+            if let Some(path) = &publish.authorities
+                && let Err(error) = std::fs::File::open(path)
+            {
+                return Err(words.error(format!("{}: {error}", path.display())));
+            }
+        }
+        "zone_id" => loop {
+            let zone = read(words, values::domain)?.name;
+            publish.zone_ids.push((zone.clone(), read(words, label)?));
+            publish.zones.push(zone);
+            if words.left() == 0 {
+                break;
+            }
+        },
+        "proxied" if words.left() == 0 => publish.proxied.push(PublishDomain {
+            name: Name::root(),
+            is_below: false,
+        }),
+        "proxied" => publish.proxied.extend(read_all(words, values::domain)?),
+        "comment" => publish.comment.clone_from(&words.expect()?.text),
+        "sharing_id" => publish.sharing_id = Some(read(words, label)?),
+        _ => return Err(words.unknown_property()),
+    }
+    Ok(())
+}
+
+/// A URL of HTTP or HTTPS.
+fn url(text: &str) -> Option<PublishUrl> {
+    let (is_encrypted, port, rest) = match text.split_once("://")? {
+        ("https", rest) => (true, 443, rest),
+        ("http", rest) => (false, 80, rest),
+        _ => return None,
+    };
+    let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"/-._~%:[]".contains(&octet);
+    let (server, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let address = server.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let server = values::server(address.unwrap_or(server), port).ok()?;
+    let path = path.trim_end_matches('/').to_owned();
+    rest.bytes().all(is_plain).then_some(PublishUrl {
+        is_encrypted,
+        server,
+        path,
+    })
+}
+
+/// What says that a record is ours.
+fn ownership(text: &str, provider: PublishProvider) -> Result<PublishOwnership, String> {
+    provider.check(&format!("ownership {text}"))?;
+    match text {
+        "txt" => Ok(PublishOwnership::Txt),
+        "comment" => Ok(PublishOwnership::Comment),
+        "none" => Ok(PublishOwnership::None),
+        _ => Err(format!("invalid ownership: {text} (txt, comment or none)")),
+    }
+}
+
+/// The label of a prefix. With the type in a label of its own, a mark tells whose it is.
+fn prefix(text: &str) -> Result<String, String> {
+    let is_good = |it: &&str| it.contains(TYPE) && label(&it.replace(TYPE, "cname")).is_ok();
+    let good = text.strip_suffix('.').filter(is_good).map(str::to_owned);
+    good.ok_or_else(|| {
+        format!("write one label with the type and a final dot, as in portolan-{TYPE}.")
+    })
+}
+
+/// A word that fits into a name and into a URL.
+fn label(text: &str) -> Result<String, String> {
+    let is_plain = |octet: u8| matches!(octet, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+    match (1..=63).contains(&text.len()) && text.bytes().all(is_plain) {
+        true => Ok(text.to_owned()),
+        false => Err(format!("invalid value: {text} (1 to 63 of a-z 0-9 _ -)")),
+    }
+}

@@ -1,0 +1,110 @@
+//! `portolan publish --once` and `--withdraw`: publishers without a server.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use portolan_config::{Config, ServerBlock};
+use portolan_feed::Wishes;
+use portolan_publish::Ending;
+use portolan_telemetry::metrics::Metrics;
+use portolan_telemetry::readiness::Readiness;
+use tokio::runtime::{Builder, Handle};
+
+use crate::cli::{Options, PublishArgs};
+use crate::load::Origin;
+use crate::parts::Parts;
+use crate::run;
+use crate::source::Source;
+use crate::terminal::complain;
+
+/// How long the engines may take to list their containers.
+const PATIENCE: Duration = Duration::from_mins(1);
+
+/// How long an engine that has failed is tried again.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// How long the log may take to be written at the end.
+const FLUSH: Duration = Duration::from_secs(5);
+
+/// The exit code when changes are left.
+const LEFT: u8 = 4;
+
+/// Runs one cycle of each publisher.
+pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
+    match try_publish(options, args) {
+        Ok(Ending::Done) => ExitCode::SUCCESS,
+        Ok(Ending::Left) => ExitCode::from(LEFT),
+        Ok(Ending::Failed) => ExitCode::FAILURE,
+        Err(error) => {
+            complain(&format!("{error:#}"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Sets up what publishers need, then runs them.
+fn try_publish(options: &Options, args: &PublishArgs) -> anyhow::Result<Ending> {
+    ensure!(
+        args.action.is_none(),
+        "'confirm' asks a running server: leave out --once and --withdraw"
+    );
+    let loaded = Origin::find(options)?.load(options.port)?;
+    let log = run::start_log(options, &loaded.config)?;
+    run::warn(&loaded);
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()?;
+    let ending = runtime.block_on(cycles(&loaded.config, args, &run::metrics(&log)?));
+    log.flush(FLUSH);
+    runtime.shutdown_background();
+    ending
+}
+
+/// Runs the cycles, and says how the worst has ended.
+async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyhow::Result<Ending> {
+    let mut parts = Parts::new(metrics, &Readiness::default(), &Handle::current())?;
+    let mut worst = None;
+    for block in config.blocks.iter().filter(|it| !it.publish.is_empty()) {
+        let wishes = match args.withdraw {
+            true => None,
+            false => Some(wishes(block, &mut parts).await?),
+        };
+        for directive in &block.publish {
+            let mut directive = directive.value.clone();
+            directive.dry_run |= args.dry_run;
+            worst = worst.max(Some(
+                parts.publishers.once(&directive, wishes.as_ref()).await,
+            ));
+        }
+    }
+    worst.context("the configuration has no 'publish': name the right one with --conf")
+}
+
+/// What the containers of a block want, once all its engines have listed them.
+async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes> {
+    ensure!(
+        block.docker_cluster.iter().all(|it| !it.cluster.enabled),
+        "--once would delete the names of the other members of the cluster: let the servers \
+         publish, with 'dry_run' for a trial"
+    );
+    for config in parts.directives.sources(block) {
+        let layer = parts.layers.number(|_| true);
+        let source = Source::start(&*config, layer, &[], &parts.sources).await?;
+        let Some(wishes) = source.wishes() else {
+            continue;
+        };
+        let loaded = tokio::time::timeout(PATIENCE, source.loaded()).await;
+        for load in source.loads() {
+            let mut is_complete = load.is_complete.clone();
+            let listed = tokio::time::timeout(RETRY, is_complete.wait_for(|is| *is)).await;
+            ensure!(
+                loaded.is_ok() && matches!(listed, Ok(Ok(_))),
+                "the engine has not listed its containers: check 'docker_socket'"
+            );
+        }
+        return Ok(wishes.clone());
+    }
+    bail!("there is nothing to publish: the block has no 'docker-cluster'")
+}

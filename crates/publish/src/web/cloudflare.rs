@@ -1,0 +1,203 @@
+//! Cloudflare: an object for each value, changed in batches that are transactions.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use hyper::Method;
+use hyper::StatusCode;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use serde_json::Value;
+use serde_json::json;
+
+use super::client::Answer;
+use super::client::Client;
+use super::listing;
+use super::listing::Key;
+use super::listing::Record;
+use super::listing::bare;
+use super::step::Step;
+use crate::failure::Failure;
+use crate::mark;
+use crate::plan::Ownership;
+use crate::plan::Settings;
+use crate::provider::Outcome;
+
+/// An account at Cloudflare.
+pub struct Cloudflare {
+    /// The ids that the configuration gives.
+    given: BTreeMap<Name, String>,
+    /// The ids that were looked up.
+    found: BTreeMap<Name, String>,
+    /// What stands in comments, behind a mark.
+    comment: String,
+    /// Whether the last batch was refused because the zone has no room.
+    pub(super) is_full: bool,
+}
+
+/// Most operations of a batch in a free zone.
+pub(super) const MOST_OPERATIONS: usize = 200;
+
+/// Codes for a zone that is not as it was listed: a record is gone, clashes, or is there.
+const OUTDATED: [u64; 5] = [81_044, 81_053, 81_054, 81_057, 81_058];
+
+/// The code for a zone without room.
+const FULL: u64 = 81_045;
+
+// === impl Cloudflare ===
+
+impl Cloudflare {
+    /// An account, of which the ids of some zones may be `given`.
+    pub fn new(given: BTreeMap<Name, String>, comment: String) -> Self {
+        Self {
+            given,
+            found: BTreeMap::new(),
+            comment,
+            is_full: false,
+        }
+    }
+
+    /// All zones that the token shows.
+    pub(super) async fn zones(&mut self, client: &mut Client) -> Result<BTreeSet<Name>, Failure> {
+        self.found = client
+            .pages("/zones?per_page=50", open, zone)
+            .await?
+            .into_iter()
+            .collect();
+        Ok(self.found.keys().cloned().collect())
+    }
+
+    /// Where the records of a zone are.
+    async fn path(&mut self, client: &mut Client, apex: &Name) -> Result<String, Failure> {
+        if !self.given.contains_key(apex) && !self.found.contains_key(apex) {
+            let path = format!("/zones?name={}&per_page=50", bare(apex));
+            let zones = client.pages(&path, open, zone).await?;
+            self.found
+                .extend(zones.into_iter().find(|(name, _)| name == apex));
+        }
+        let id = self.given.get(apex).or_else(|| self.found.get(apex));
+        let id = id.ok_or_else(|| Failure::UnknownZone(bare(apex)))?;
+        Ok(format!("/zones/{id}/dns_records"))
+    }
+
+    /// The records of a zone.
+    pub(super) async fn list(
+        &mut self,
+        client: &mut Client,
+        apex: &Name,
+    ) -> Result<Vec<(Key, Record)>, Failure> {
+        let path = format!("{}?per_page=5000", self.path(client, apex).await?);
+        let open = |answer: Answer| match answer.has_code(&[7003]) {
+            true => Err(Failure::UnknownZone(bare(apex))),
+            false => open(answer),
+        };
+        let listed = client.pages(&path, open, record).await;
+        // A zone that was made anew has another id.
+        let listed = listed.inspect_err(|_| drop(self.found.remove(apex)))?;
+        // With the id of another zone, our names would be made below that one.
+        match listed.iter().all(|((name, _), _)| name.is_within(apex)) {
+            true => Ok(listed),
+            false => Err(Failure::UnknownZone(format!("{} with this id", bare(apex)))),
+        }
+    }
+
+    /// Makes all steps or none.
+    pub(super) async fn write(
+        &mut self,
+        client: &mut Client,
+        apex: &Name,
+        steps: &[Step],
+        settings: &Settings,
+    ) -> Result<Outcome, Failure> {
+        let path = format!("{}/batch", self.path(client, apex).await?);
+        let comment = match settings.ownership {
+            Ownership::Comment => format!("{} {}", mark::text(&settings.owner), self.comment),
+            Ownership::Txt | Ownership::None => self.comment.clone(),
+        };
+        let answer = client
+            .send(Method::POST, &path, Some(&batch(steps, comment.trim())))
+            .await?;
+        self.is_full = answer.has_code(&[FULL]);
+        match answer.status {
+            status if status.is_success() && *answer.at("/success") == true => Ok(Outcome::Done),
+            _ if answer.has_code(&OUTDATED) => Ok(Outcome::Outdated),
+            StatusCode::BAD_REQUEST => Ok(Outcome::Refused(answer.said)),
+            _ => Err(Failure::Status(answer.said)),
+        }
+    }
+}
+
+/// The body of a batch. Objects are changed in place, since deletions and additions reach
+/// Cloudflare's servers one by one.
+fn batch(steps: &[Step], comment: &str) -> Value {
+    let [mut deletes, mut puts, mut posts] = [const { Vec::new() }; 3];
+    for step in steps {
+        let (name, rtype) = &step.key;
+        let mut spare = step
+            .before
+            .iter()
+            .filter(|record| !record.values.iter().any(|it| step.values.contains(it)));
+        for value in &step.values {
+            let same = step.before.iter().find(|it| it.values.contains(value));
+            // Somebody else's text, beside a mark that goes.
+            if same.is_some() && *rtype == Rtype::TXT {
+                continue;
+            }
+            let mut object = json!({
+                "type": rtype.to_string(),
+                "name": bare(name),
+                "content": value,
+                "ttl": step.ttl,
+                "proxied": step.is_proxied,
+                "comment": comment,
+            });
+            match same.or_else(|| spare.next()) {
+                Some(record) => {
+                    object["id"] = json!(record.handle);
+                    if comment.is_empty() {
+                        object["comment"] = json!(record.comment);
+                    }
+                    puts.push(object);
+                }
+                None => posts.push(object),
+            }
+        }
+        deletes.extend(spare.map(|record| json!({ "id": record.handle })));
+    }
+    json!({ "deletes": deletes, "puts": puts, "posts": posts })
+}
+
+/// The items of a page, and the number of all.
+fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
+    let mut answer = answer.success()?;
+    if *answer.at("/success") == false {
+        return Err(Failure::Status(answer.said));
+    }
+    let total = answer.at("/result_info/total_count").as_u64();
+    let items = answer.body.as_mut().and_then(|body| body.get_mut("result"));
+    Ok((items.map(Value::take).unwrap_or_default(), total))
+}
+
+/// A zone and its id, which becomes a part of paths.
+fn zone(item: &Value) -> Option<(Name, String)> {
+    let id = item["id"]
+        .as_str()
+        .filter(|id| id.bytes().all(|it| it.is_ascii_alphanumeric()))?;
+    Some((listing::name(item["name"].as_str()?)?, id.to_owned()))
+}
+
+/// A record.
+fn record(item: &Value) -> Option<(Key, Record)> {
+    let key = (
+        listing::name(item["name"].as_str()?)?,
+        listing::rtype(&item["type"]),
+    );
+    let record = Record {
+        ttl: listing::ttl(&item["ttl"]),
+        values: vec![listing::text(&item["content"])],
+        is_proxied: item["proxied"] == true,
+        comment: listing::text(&item["comment"]),
+        handle: listing::text(&item["id"]),
+    };
+    Some((key, record))
+}

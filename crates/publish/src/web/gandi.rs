@@ -1,0 +1,174 @@
+//! Gandi: a request for each RRset, and no transactions.
+
+use std::collections::BTreeSet;
+
+use hyper::Method;
+use hyper::StatusCode;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use serde_json::Value;
+use serde_json::json;
+
+use super::client::Answer;
+use super::client::Client;
+use super::listing;
+use super::listing::Key;
+use super::listing::Record;
+use super::listing::bare;
+use super::step::Step;
+use crate::failure::Failure;
+use crate::provider::Outcome;
+
+/// An account at Gandi.
+pub struct Gandi {
+    /// The organization that the zones belong to.
+    pub sharing_id: Option<String>,
+}
+
+// === impl Gandi ===
+
+impl Gandi {
+    /// All zones that the token shows.
+    pub(super) async fn zones(&self, client: &mut Client) -> Result<BTreeSet<Name>, Failure> {
+        let path = format!("/domains?per_page=500{}", self.sharing('&'));
+        let zones = client.pages(&path, open, |it| listing::name(it["fqdn"].as_str()?));
+        Ok(zones.await?.into_iter().collect())
+    }
+
+    /// The records of a zone.
+    pub(super) async fn list(
+        &self,
+        client: &mut Client,
+        apex: &Name,
+    ) -> Result<Vec<(Key, Record)>, Failure> {
+        let path = format!(
+            "/domains/{}/records?per_page=500{}",
+            bare(apex),
+            self.sharing('&')
+        );
+        let open = |answer: Answer| match answer.status {
+            StatusCode::NOT_FOUND if answer.body.is_some() => Err(Failure::UnknownZone(bare(apex))),
+            _ => open(answer),
+        };
+        client.pages(&path, open, |item| record(item, apex)).await
+    }
+
+    /// Makes the steps of one name. If one is refused, those before it are undone.
+    pub(super) async fn write(
+        &self,
+        client: &mut Client,
+        apex: &Name,
+        steps: &[Step],
+    ) -> Result<Outcome, Failure> {
+        for (index, step) in steps.iter().enumerate() {
+            let outcome = self.set(client, apex, step, step.before.is_empty()).await?;
+            if outcome == Outcome::Done {
+                continue;
+            }
+            for made in steps.iter().take(index).rev() {
+                let Record { values, ttl, .. } = made.before.first().cloned().unwrap_or_default();
+                let back = Step {
+                    values,
+                    ttl,
+                    ..made.clone()
+                };
+                if self
+                    .set(client, apex, &back, made.values.is_empty())
+                    .await?
+                    != Outcome::Done
+                {
+                    break;
+                }
+            }
+            return Ok(outcome);
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Writes or deletes an RRset.
+    async fn set(
+        &self,
+        client: &mut Client,
+        apex: &Name,
+        step: &Step,
+        is_new: bool,
+    ) -> Result<Outcome, Failure> {
+        let (name, rtype, zone) = (bare(&step.key.0), step.key.1, bare(apex));
+        let name = name.strip_suffix(&format!(".{zone}")).unwrap_or("@");
+        let values = step.values.iter().map(|value| match rtype {
+            Rtype::CNAME => format!("{}.", value.trim_end_matches('.')),
+            _ => value.clone(),
+        });
+        let mut body = json!({ "rrset_ttl": step.ttl, "rrset_values": values.collect::<Vec<_>>() });
+        let one = format!("/{}/{rtype}", escaped(name));
+        let (method, rest, body) = if step.values.is_empty() {
+            (Method::DELETE, one.as_str(), None)
+        } else if is_new {
+            // PUT would replace what somebody has made since the listing.
+            body["rrset_name"] = json!(name);
+            body["rrset_type"] = json!(rtype.to_string());
+            (Method::POST, "", Some(&body))
+        } else {
+            (Method::PUT, one.as_str(), Some(&body))
+        };
+        let path = format!("/domains/{zone}/records{rest}{}", self.sharing('?'));
+        let answer = client.send(method, &path, body).await?;
+        Ok(match answer.status {
+            status if status.is_success() => Outcome::Done,
+            StatusCode::NOT_FOUND if body.is_none() => Outcome::Done,
+            StatusCode::CONFLICT => Outcome::Outdated,
+            _ => Outcome::Refused(answer.said),
+        })
+    }
+
+    /// The parameter for the organization, behind a `sign`.
+    fn sharing(&self, sign: char) -> String {
+        self.sharing_id
+            .as_ref()
+            .map(|id| format!("{sign}sharing_id={id}"))
+            .unwrap_or_default()
+    }
+}
+
+/// A name as a segment of a path (RFC 3986 §3.3).
+fn escaped(name: &str) -> String {
+    let octet = |octet: u8| match octet.is_ascii_alphanumeric() || b"-._*@".contains(&octet) {
+        true => char::from(octet).to_string(),
+        false => format!("%{octet:02X}"),
+    };
+    name.bytes().map(octet).collect()
+}
+
+/// The items of a page, and the number of all.
+fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
+    let answer = answer.success()?;
+    // A page that is not full is all there is, unless a number says otherwise.
+    let short = answer
+        .at("")
+        .as_array()
+        .map(|it| it.len() as u64)
+        .filter(|count| *count < 500);
+    let total = answer.header("total-count").and_then(|it| it.parse().ok());
+    Ok((answer.body.unwrap_or_default(), total.or(short)))
+}
+
+/// An RRset, with its names in full.
+fn record(item: &Value, apex: &Name) -> Option<(Key, Record)> {
+    let full = |name: &str| match name {
+        "@" => apex.to_string(),
+        _ if name.ends_with('.') => name.to_owned(),
+        _ => format!("{name}.{apex}"),
+    };
+    let name = listing::name(&full(item["rrset_name"].as_str()?))?;
+    let rtype = listing::rtype(&item["rrset_type"]);
+    let mut values = listing::texts(&item["rrset_values"]);
+    if rtype == Rtype::CNAME {
+        values = values.iter().map(|value| full(value)).collect();
+    }
+    let record = Record {
+        ttl: listing::ttl(&item["rrset_ttl"]),
+        values,
+        ..Record::default()
+    };
+    Some(((name, rtype), record))
+}

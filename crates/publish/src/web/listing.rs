@@ -1,0 +1,208 @@
+//! Records as providers list them, and as the planner reads them.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::net::Ipv6Addr;
+
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_proto::Rrset;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use serde_json::Value;
+
+use crate::mark;
+use crate::mark::Places;
+use crate::plan::Content;
+use crate::plan::Scope;
+
+/// A zone as the planner reads it. Whatever says whose a record is, it is a mark here.
+pub struct Listing {
+    /// The name of the zone.
+    apex: Name,
+    /// Its RRsets in wire form, and whether each is proxied. Types that are neither published
+    /// nor marks have no data.
+    sets: BTreeMap<Key, (Vec<u8>, bool)>,
+    /// The names that the provider takes care of.
+    pub(super) scope: Scope,
+}
+
+/// A name and a type.
+pub(super) type Key = (Name, Rtype);
+
+/// What a provider lists.
+pub(super) type Records = BTreeMap<Key, Vec<Record>>;
+
+/// One item of a provider's list: an RRset, or a part of one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Record {
+    /// TTL in seconds.
+    pub(super) ttl: u32,
+    /// The values as they were listed.
+    pub(super) values: Vec<String>,
+    /// Whether Cloudflare proxies it.
+    pub(super) is_proxied: bool,
+    /// Its comment.
+    pub(super) comment: String,
+    /// What the provider knows it by: an id, or the item itself in JSON.
+    pub(super) handle: String,
+}
+
+/// Stands for types that only a provider has, such as ALIAS (RFC 6895 §3.1: private use).
+const UNKNOWN: Rtype = Rtype(65_280);
+
+/// No mark is longer, in octets.
+const LONGEST_MARK: usize = 4_096;
+
+// === impl Listing ===
+
+impl Listing {
+    /// A zone with these records.
+    pub(super) fn new(apex: &Name, records: &Records) -> Self {
+        let set = |(key, records): (&Key, &Vec<Record>)| {
+            let is_proxied = records.iter().all(|record| record.is_proxied);
+            (key.clone(), (wire(key.1, records), is_proxied))
+        };
+        Self {
+            apex: apex.clone(),
+            sets: records.iter().map(set).collect(),
+            scope: Scope::default(),
+        }
+    }
+
+    /// Says whose an RRset is, unless a TXT record does.
+    pub(super) fn mark(&mut self, (name, rtype): &Key, owner: &str, places: &Places) {
+        if let Some(place) = places.of(name, *rtype) {
+            let mark = Record {
+                values: vec![mark::text(owner)],
+                ..Record::default()
+            };
+            self.sets
+                .entry((place, Rtype::TXT))
+                .or_insert_with(|| (wire(Rtype::TXT, &[mark]), false));
+        }
+    }
+
+    /// Marks the RRsets whose records all name the same owner in their comments.
+    pub(super) fn mark_by_comments(&mut self, records: &Records, places: &Places) {
+        for (key, records) in records {
+            let mut owners = records
+                .iter()
+                .map(|record| mark::owner(record.comment.split(' ').next()?, "external-dns"));
+            if let Some(owner) = owners.next().flatten()
+                && owners.all(|other| other.as_ref() == Some(&owner))
+            {
+                self.mark(key, &owner, places);
+            }
+        }
+    }
+}
+
+impl Content for Listing {
+    fn apex(&self) -> &Name {
+        &self.apex
+    }
+
+    fn rrsets(&self) -> Box<dyn Iterator<Item = (Name, RrsetRef<'_>)> + '_> {
+        Box::new(
+            self.sets
+                .iter()
+                .map(|((name, _), (wire, _))| (name.clone(), RrsetRef::from_wire(wire))),
+        )
+    }
+
+    fn is_proxied(&self, name: &Name, rtype: Rtype) -> bool {
+        self.sets
+            .get(&(name.clone(), rtype))
+            .is_some_and(|(_, is_proxied)| *is_proxied)
+    }
+
+    fn takes(&self, name: &Name) -> bool {
+        self.scope.has(name)
+    }
+}
+
+/// An RRset in wire form, with one record at least.
+fn wire(rtype: Rtype, records: &[Record]) -> Vec<u8> {
+    let mut all = BTreeSet::new();
+    if mark::PUBLISHED.contains(&rtype) {
+        for value in data(rtype, records) {
+            let mut rdata = Vec::new();
+            value.write_to(&mut rdata);
+            all.insert(rdata);
+        }
+    } else if rtype == Rtype::TXT {
+        let texts = records.iter().flat_map(|record| &record.values);
+        all.extend(texts.map(|text| match text.len() {
+            0..=LONGEST_MARK => mark::rdata(&unquoted(text)),
+            _ => Vec::new(),
+        }));
+    }
+    if all.is_empty() {
+        all.insert(Vec::new());
+    }
+    let ttl = records.iter().map(|record| record.ttl).min().unwrap_or(0);
+    let mut wire = Vec::new();
+    for rdata in all {
+        Rrset::write_record(&mut wire, rtype, ttl, &rdata);
+    }
+    wire
+}
+
+/// The values of a published type. What cannot be read is still there, as a value that nobody
+/// wants: else its name would look free.
+pub(super) fn data(rtype: Rtype, records: &[Record]) -> BTreeSet<Rdata> {
+    let value = |text: &str| match rtype {
+        Rtype::A => Rdata::A(text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED)),
+        Rtype::AAAA => Rdata::Aaaa(text.parse().unwrap_or(Ipv6Addr::UNSPECIFIED)),
+        _ => Rdata::Cname(name(text).unwrap_or_else(Name::root)),
+    };
+    let texts = records.iter().flat_map(|record| &record.values);
+    let mut data: BTreeSet<Rdata> = texts.map(|text| value(text)).collect();
+    if data.is_empty() {
+        data.insert(value(""));
+    }
+    data
+}
+
+/// A name as a provider writes it.
+pub(super) fn name(text: &str) -> Option<Name> {
+    match text.is_ascii() {
+        true => text.parse().ok(),
+        false => Name::from_ascii_or_idn(text).ok(),
+    }
+}
+
+/// A name as providers want it: without the final dot.
+pub(super) fn bare(name: &Name) -> String {
+    name.to_string().trim_end_matches('.').to_owned()
+}
+
+/// A type as a provider writes it.
+pub(super) fn rtype(value: &Value) -> Rtype {
+    text(value).parse().unwrap_or(UNKNOWN)
+}
+
+/// A TTL; 0 if there is none.
+pub(super) fn ttl(value: &Value) -> u32 {
+    value
+        .as_u64()
+        .and_then(|ttl| ttl.try_into().ok())
+        .unwrap_or(0)
+}
+
+/// A text; empty if it is none.
+pub(super) fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// A list of texts; empty if it is none.
+pub(super) fn texts(value: &Value) -> Vec<String> {
+    value.as_array().into_iter().flatten().map(text).collect()
+}
+
+/// The text of a TXT record, with its strings joined.
+pub(super) fn unquoted(text: &str) -> String {
+    text.trim_matches('"').replace("\" \"", "")
+}

@@ -1,0 +1,124 @@
+//! Changes as writes of single RRsets, in an order that may be cut off anywhere.
+
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+
+use super::listing::Key;
+use super::listing::Record;
+use super::listing::Records;
+use super::listing::unquoted;
+use crate::mark;
+use crate::plan::Change;
+use crate::plan::Ownership;
+use crate::plan::Set;
+use crate::plan::Settings;
+
+/// What happens to one RRset.
+#[derive(Clone, Debug)]
+pub(super) struct Step {
+    /// Its name and type.
+    pub(super) key: Key,
+    /// What was listed.
+    pub(super) before: Vec<Record>,
+    /// What is to be there: names without their final dot, texts in quotes. None deletes it.
+    pub(super) values: Vec<String>,
+    /// TTL in seconds.
+    pub(super) ttl: u32,
+    /// Whether Cloudflare is to proxy it.
+    pub(super) is_proxied: bool,
+    /// The name that it is the mark of.
+    pub(super) marked: Option<Name>,
+}
+
+// === impl Step ===
+
+impl Step {
+    /// The steps of a change. A mark comes before its record and goes after it, so that no
+    /// record of ours is ever without one.
+    pub(super) fn all(change: &Change, records: &Records, settings: &Settings) -> Vec<Self> {
+        let [mut marks, mut deletions, mut writes, mut last] = [const { Vec::new() }; 4];
+        for part in &change.parts {
+            let key = (change.name.clone(), part.rtype);
+            let mark = part
+                .place
+                .clone()
+                .map(|it| Self::deletion((it, Rtype::TXT), records));
+            let Some(after) = &part.after else {
+                deletions.push(Self::deletion(key, records));
+                last.extend(mark.filter(|_| part.is_marked));
+                continue;
+            };
+            let needs = |ownership| !part.is_marked && settings.ownership == ownership;
+            marks.extend(mark.filter(|_| needs(Ownership::Txt)).map(|mark| Self {
+                values: vec![format!("\"{}\"", mark::text(&settings.owner))],
+                ttl: after.ttl,
+                marked: Some(change.name.clone()),
+                ..mark
+            }));
+            if part.before != part.after || needs(Ownership::Comment) {
+                writes.push(Self::deletion(key, records).with(after));
+            }
+        }
+        for proof in change
+            .retired
+            .iter()
+            .filter(|proof| marks.iter().all(|mark| mark.key.0 != proof.name))
+        {
+            let mut step = Self::deletion((proof.name.clone(), Rtype::TXT), records);
+            let texts = step.before.iter().flat_map(|record| &record.values);
+            let others = texts.filter(|text| *mark::rdata(&unquoted(text)) != *proof.mark);
+            step.values = others.cloned().collect();
+            last.push(step);
+        }
+        let steps = [marks, deletions, writes, last].into_iter().flatten();
+        steps.filter(|step| step.operations() > 0).collect()
+    }
+
+    /// Deletes what is listed of a name and type.
+    pub(super) fn deletion(key: Key, records: &Records) -> Self {
+        let before = records.get(&key).cloned().unwrap_or_default();
+        Self {
+            key,
+            ttl: before.first().map_or(0, |record| record.ttl),
+            before,
+            values: Vec::new(),
+            is_proxied: false,
+            marked: None,
+        }
+    }
+
+    /// Writes an RRset instead.
+    pub(super) fn with(self, set: &Set) -> Self {
+        let values = set
+            .texts()
+            .into_iter()
+            .map(|it| it.trim_end_matches('.').to_owned());
+        Self {
+            values: values.collect(),
+            ttl: set.ttl,
+            is_proxied: set.is_proxied,
+            ..self
+        }
+    }
+
+    /// How many operations it takes at most.
+    fn operations(&self) -> usize {
+        self.before.len().max(self.values.len())
+    }
+}
+
+/// Divides changes into batches of `most` operations. All of one change stay together.
+pub(super) fn batches<T>(mut rest: &[(T, Vec<Step>)], most: usize) -> Vec<&[(T, Vec<Step>)]> {
+    let mut batches = Vec::new();
+    while !rest.is_empty() {
+        let mut sum = 0;
+        let fitting = rest.iter().take_while(|(_, steps)| {
+            sum += steps.iter().map(Step::operations).sum::<usize>();
+            sum <= most
+        });
+        let (batch, more) = rest.split_at(fitting.count().max(1));
+        batches.push(batch);
+        rest = more;
+    }
+    batches
+}

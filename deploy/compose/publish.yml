@@ -1,0 +1,33 @@
+# Publishes the names of this host's containers at Cloudflare, and answers nobody.
+#
+# Put your zone and owner into publish/Corefile, and the token into a file that
+# only user 1000 can read:
+#
+#   install -o 1000 -m 400 /dev/stdin cloudflare.token
+#   HOSTIP=203.0.113.7 DOCKER_GID=$(stat -c %g /var/run/docker.sock) docker compose -f publish.yml up -d
+#
+# The image is not published yet: `docker compose -f publish.yml build` makes it
+# from this checkout.
+services:
+  portolan:
+    image: ghcr.io/portolan-dns/portolan:latest
+    build: ../..
+    restart: unless-stopped
+    user: "1000:1000"
+    group_add: ["${DOCKER_GID:?the group of the socket: stat -c %g /var/run/docker.sock}"]
+    cap_drop: [ALL]
+    read_only: true
+    security_opt: ["no-new-privileges:true"]
+    environment:
+      HOSTIP: ${HOSTIP:?the public address of this host, such as 203.0.113.7}
+      CF_API_TOKEN: file:/run/secrets/cloudflare
+    secrets: [cloudflare]
+    ports:
+      - "127.0.0.1:9153:9153"     # /metrics
+    volumes:
+      - /var/run/docker.sock:/var/run/docker.sock:ro
+      - ./publish:/etc/coredns:ro
+
+secrets:
+  cloudflare:
+    file: ./cloudflare.token

@@ -1,0 +1,123 @@
+//! `portolan publish --once` and `--withdraw`.
+
+use anyhow::ensure;
+
+use super::mock::Mock;
+use super::mock::PROVIDERS;
+use super::mock::TOKEN;
+use super::peer::Kind;
+use super::site::block;
+use super::site::container;
+use super::site::corefile;
+use super::site::key_file;
+use crate::cli::site::Ended;
+use crate::cli::site::Ports;
+use crate::cli::site::run;
+use crate::docker::fake::FakeEngine;
+
+#[test]
+fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::Result<()> {
+    if !Kind::Bind.is_there() {
+        return Ok(());
+    }
+    let (peer, mut engine) = (Kind::Bind.start()?, FakeEngine::apart()?);
+    let before = peer.records()?;
+    for n in 0..8 {
+        engine.control().run(container(
+            &format!("c{n}"),
+            &format!("n{n}.example.org"),
+            "198.51.100.7",
+        ));
+    }
+    let [plain, blind, careful] = ["", "no_axfr", "policy upsert-only"].map(|line| {
+        corefile(
+            &engine,
+            peer.addr(),
+            &format!("key_file portolan.key\n{line}"),
+        )
+    });
+    ensure!(
+        publish(&plain, &["--once", "--dry-run"], 4)?
+            .stdout
+            .contains("would create")
+    );
+    ensure!(peer.records()? == before);
+    publish(&plain, &["--once"], 0)?;
+    publish(&plain, &["--once", "--dry-run"], 0)?;
+    engine.control().destroy("c0");
+    publish(&plain, &["--once"], 0)?;
+    for n in 1..8 {
+        engine.control().destroy(&format!("c{n}"));
+    }
+    ensure!(publish(&plain, &["--once"], 4)?.stdout.contains("held"));
+    let member = plain.replace("host_ip", "cluster_enabled true\nhost_ip");
+    ensure!(
+        publish(&member, &["--once"], 1)?
+            .stderr
+            .contains("other members")
+    );
+    engine.end();
+    ensure!(
+        publish(&plain, &["--once"], 1)?
+            .stderr
+            .contains("docker_socket")
+    );
+    ensure!(
+        publish(&blind, &["--withdraw"], 1)?
+            .stdout
+            .contains("cannot be listed")
+    );
+    publish(&plain, &["--withdraw", "--dry-run"], 4)?;
+    publish(&plain, &["--withdraw", "--once"], 2)?;
+    ensure!(peer.records()?.len() == before.len() + 14);
+    publish(&careful, &["--withdraw"], 0)?;
+    ensure!(peer.records()? == before);
+    Ok(())
+}
+
+#[test]
+fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let engine = FakeEngine::apart()?;
+    let ours = block(
+        &engine,
+        &PROVIDERS.map(|it| mock.directive(it, "")).concat(),
+    );
+    let zones = || PROVIDERS.map(|it| mock.control(it, "zone").ok());
+    engine
+        .control()
+        .run(container("a", "a.example.org", "198.51.100.1"));
+    publish(&ours.replace("owner home", "owner away"), &["--once"], 0)?;
+    let before = zones();
+    engine
+        .control()
+        .run(container("b", "b.example.org", "198.51.100.1"));
+    publish(&ours, &["--once"], 0)?;
+    ensure!(
+        zones()
+            .iter()
+            .zip(&before)
+            .all(|(now, before)| now != before)
+    );
+    publish(&ours, &["--withdraw"], 0)?;
+    ensure!(zones() == before);
+    Ok(())
+}
+
+/// Runs `portolan publish`, which has to end with a code.
+fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<Ended> {
+    let (corefile, key) = (Ports::choose().fill(corefile), key_file());
+    let files = [
+        ("Corefile", &*corefile),
+        ("portolan.key", &key),
+        ("token", TOKEN),
+    ];
+    let ended = run(
+        &[&["publish", "--conf", "Corefile"], flags].concat(),
+        &files,
+    )?;
+    ended.ensure_code(code)?;
+    Ok(ended)
+}

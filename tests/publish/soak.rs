@@ -1,0 +1,218 @@
+//! Providers that hang, refuse, lie and lose answers: each fault at each provider, side by side.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::Ipv4Addr;
+use std::net::Shutdown;
+use std::net::SocketAddr;
+use std::net::TcpListener;
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::cluster::Series;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
+
+use super::faults::receive;
+use super::faults::send;
+use super::mock::Mock;
+use super::mock::PROVIDERS;
+use super::peer::Kind;
+use super::peer::Peer;
+use super::site::Publisher;
+use super::site::container;
+use super::site::eventually;
+use super::site::soak_time;
+
+/// The faults. Each has the names below its own in `example.org`.
+const FAULTS: [&str; 4] = ["hang", "refuse", "lie", "lose"];
+
+/// The address of most containers.
+const TARGET: &str = "198.51.100.1";
+
+#[test]
+fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    if !Kind::Bind.is_there() {
+        return Ok(());
+    }
+    let (peer, is_faulty) = (Kind::Bind.start()?, Arc::new(AtomicBool::new(false)));
+    let mut directives = String::new();
+    for fault in FAULTS {
+        peer.update(&format!(
+            "update add hand.{fault}.example.org 300 A 203.0.113.1"
+        ))?;
+        let server = spoiler(peer.addr(), fault, Arc::clone(&is_faulty))?;
+        directives += &format!(
+            "publish rfc2136 {server} {{\nname rfc2136-{fault}\nowner {fault}\nzone example.org\n\
+             key_file portolan.key\nlinger 0s\ndebounce 0s\nbackoff 1s 1s\n{}\n}}\n",
+            lines(fault)
+        );
+    }
+    for (account, fault) in accounts() {
+        mock.control(
+            &account,
+            &format!("add hand.{fault}.example.org A 203.0.113.1"),
+        )?;
+        directives += &mock.directive(&account, &lines(fault));
+    }
+    let local = FakeContainer::new("local", "joyride.host.name", "local.test");
+    let containers = ["hand", "keep", "move"].map(|label| container(label, &names(label), TARGET));
+    let publisher = Publisher::with(&directives, containers.into_iter().chain([local]))?;
+    await_everywhere(&mock, &peer, "keep", TARGET)?;
+    await_everywhere(&mock, &peer, "move", TARGET)?;
+    let before = lasting(&peer)?;
+    for (account, fault) in accounts() {
+        let names = [
+            "hand",
+            "keep",
+            "_portolan-a.hand",
+            "_portolan-a.keep",
+            "_portolan-a.move",
+        ]
+        .map(|label| format!("{label}.{fault}.example.org"));
+        mock.control(&account, &format!("guard {}", names.join(" ")))?;
+        mock.control(&account, &format!("set fault {fault}"))?;
+    }
+    is_faulty.store(true, Ordering::Relaxed);
+
+    let (engine, begin, mut answers) = (publisher.engine.control(), clock(), Series::default());
+    let mut running = "move".to_owned();
+    let mut replace = |next: FakeContainer| {
+        let before = std::mem::replace(&mut running, next.id.clone());
+        engine.run(next);
+        engine.destroy(&before);
+    };
+    for round in (0_u32..).take_while(|_| begin.elapsed() < soak_time(8)) {
+        let names = [names("move"), names(&format!("brief{}", round % 4))].join(",");
+        let target = format!("198.51.100.{}", 2 + round % 200);
+        replace(container(&format!("c{round}"), &names, &target));
+        for _ in 0..10 {
+            let asked = clock();
+            ensure!(publisher.site.ports.address("local.test")?.is_some());
+            answers.add(asked.elapsed());
+            pause(Duration::from_millis(200));
+        }
+        ensure!(lasting(&peer)? == before, "{:#?}", peer.records()?);
+    }
+
+    is_faulty.store(false, Ordering::Relaxed);
+    for (account, _) in accounts() {
+        mock.control(&account, "set fault")?;
+    }
+    replace(container("last", &names("move"), "198.51.100.250"));
+    await_everywhere(&mock, &peer, "move", "198.51.100.250")?;
+    for (account, fault) in accounts() {
+        let damage = mock.control(&account, "damage")?;
+        ensure!(damage.is_empty(), "{account}: {damage}");
+        // What a liar only claims to have deleted may stay.
+        eventually(|| {
+            let zone = mock.control(&account, "zone")?;
+            ensure!(
+                fault == "lie" || !zone.contains("brief"),
+                "{account}: {zone}"
+            );
+            Ok(())
+        })?;
+    }
+    let failures = publisher.site.count("reconciliation failed");
+    ensure!(failures > 0 && lasting(&peer)? == before);
+    let memory = publisher.site.process.anonymous_kib()?;
+    eprintln!("{failures} cycles failed; {memory} KiB; local answers: {answers}");
+    Ok(())
+}
+
+/// The accounts at the mocks, and the fault of each.
+fn accounts() -> impl Iterator<Item = (String, &'static str)> {
+    FAULTS
+        .into_iter()
+        .flat_map(|fault| PROVIDERS.map(|provider| (format!("{provider}-{fault}"), fault)))
+}
+
+/// The properties of the publishers that meet a fault.
+fn lines(fault: &str) -> String {
+    format!("zone example.org\ndomain {fault}.example.org\ntimeout 3s\nmax_delete 100%")
+}
+
+/// A name for each fault, as a label has them.
+fn names(label: &str) -> String {
+    FAULTS
+        .map(|fault| format!("{label}.{fault}.example.org"))
+        .join(",")
+}
+
+/// Waits until all providers have the address of a container.
+fn await_everywhere(mock: &Mock, peer: &Peer, label: &str, target: &str) -> anyhow::Result<()> {
+    for (account, fault) in accounts() {
+        mock.await_values(
+            &account,
+            &format!("{label}.{fault}"),
+            &format!("A {target}"),
+        )?;
+    }
+    for fault in FAULTS {
+        eventually(|| peer.await_values(&format!("{label}.{fault}.example.org"), "A", target))?;
+    }
+    Ok(())
+}
+
+/// The records of a peer that must not change.
+fn lasting(peer: &Peer) -> anyhow::Result<BTreeSet<String>> {
+    let mut records = peer.records()?;
+    records.retain(|it| !it.starts_with("move") && !it.contains("brief"));
+    Ok(records)
+}
+
+/// Stands in front of a server, and spoils two of three connections while it `is_faulty`.
+fn spoiler(
+    server: SocketAddr,
+    fault: &'static str,
+    is_faulty: Arc<AtomicBool>,
+) -> io::Result<SocketAddr> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let address = listener.local_addr()?;
+    thread::spawn(move || {
+        for (number, client) in listener.incoming().map_while(Result::ok).enumerate() {
+            let fault = (is_faulty.load(Ordering::Relaxed) && number % 3 != 0).then_some(fault);
+            // The end of a connection is no failure of the test.
+            thread::spawn(move || drop(spoil(client, server, fault, number % 7)));
+        }
+    });
+    Ok(address)
+}
+
+/// Passes messages on, and spoils the answers to updates and all after the first `good` ones.
+fn spoil(
+    mut client: TcpStream,
+    server: SocketAddr,
+    fault: Option<&str>,
+    good: usize,
+) -> io::Result<()> {
+    let mut server = TcpStream::connect(server)?;
+    let (mut from, mut to) = (client.try_clone()?, server.try_clone()?);
+    thread::spawn(move || {
+        drop(io::copy(&mut from, &mut to));
+        to.shutdown(Shutdown::Both)
+    });
+    for number in 0.. {
+        let mut message = receive(&mut server)?;
+        let (is_update, middle) = (message[2] >> 3 & 15 == 5, message.len() / 2);
+        match fault.filter(|_| is_update || number >= good) {
+            Some("hang") => continue,
+            Some("refuse") => message[3] |= 2,
+            Some("lie") => message[middle] ^= 1,
+            Some(_) => break,
+            None => {}
+        }
+        send(&mut client, &message)?;
+    }
+    client.shutdown(Shutdown::Both)
+}

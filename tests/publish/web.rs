@@ -1,0 +1,434 @@
+//! Cloudflare, Gandi and webhooks.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::process::pause;
+
+use super::mock::Mock;
+use super::mock::PROVIDERS;
+use super::mock::TOKEN;
+use super::site::Publisher;
+use super::site::container;
+use super::site::eventually;
+use crate::observe::http::get;
+use crate::support::skip;
+
+/// The text of our marks.
+const MARK: &str = "heritage=external-dns,external-dns/owner=home";
+
+#[test]
+fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for (account, lines) in [
+        ("cloudflare", ""),
+        ("cloudflare-txt", "ownership txt\nzone example.org"),
+        ("gandi", "sharing_id firm"),
+        ("webhook", "txt_prefix p-%{record_type}.\ntxt_wildcard any"),
+        ("webhook-none", "ownership none"),
+    ] {
+        for words in [
+            "set page 3",
+            "set sharing_id firm",
+            "add hand.example.org A 203.0.113.1",
+            "add odd.example.org A nonsense",
+            "add new.example.org FUTURE x",
+            "add example.org TXT \"spf\"",
+        ] {
+            mock.control(account, words)?;
+        }
+        let before = mock.control(account, "zone")?;
+        let names = "hand.example.org,odd.example.org,*.example.org,example.org,far.example.net";
+        let publisher = Publisher::with(
+            &mock.directive(account, lines),
+            [container("b", names, "198.51.100.9")],
+        )?;
+        let engine = publisher.engine.control();
+        mock.await_values(account, "*", "A 198.51.100.9")?;
+        let mut last = None;
+        for (target, wanted) in [
+            ("198.51.100.1", "A 198.51.100.1"),
+            ("198.51.100.2,198.51.100.1", "A 198.51.100.1 A 198.51.100.2"),
+            (
+                "198.51.100.2,2001:db8::1",
+                "A 198.51.100.2 AAAA 2001:db8::1",
+            ),
+            ("hand.example.org", "CNAME hand.example.org"),
+            ("far.example.net", "CNAME far.example.net"),
+            ("198.51.100.3", "A 198.51.100.3"),
+        ] {
+            let id = target.replace(['.', ',', ':'], "-");
+            engine.run(container(&id, "app.example.org", target));
+            last.replace(id).inspect(|id| engine.destroy(id));
+            mock.await_values(account, "app", wanted)?;
+        }
+        for texts in [
+            ["hand.example.org", "manual"],
+            ["odd.example.org", "manual"],
+            ["far.example.net", "outside"],
+        ] {
+            publisher.await_line(&texts)?;
+        }
+        ensure!(mock.values(account, "p-a.any")?.contains(MARK) == (account == "webhook"));
+        last.inspect(|id| engine.destroy(id));
+        engine.destroy("b");
+        mock.await_zone(account, &before)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for account in PROVIDERS {
+        mock.control(account, "add a-app.example.org TXT \"other\"")?;
+        let before = mock.control(account, "zone")?;
+        mock.control(account, "add app.example.org A 198.51.100.1")?;
+        mock.control(
+            account,
+            &format!("add a-app.example.org TXT \"{MARK}-old\""),
+        )?;
+        let publisher = Publisher::with(
+            &mock.directive(account, "adopt external-dns home-old"),
+            [app("app", "198.51.100.1")],
+        )?;
+        mock.await_values(account, "a-app", "TXT \"other\"")?;
+        ensure!(mock.values(account, "app")? == "A 198.51.100.1");
+        publisher.engine.control().destroy("app");
+        mock.await_zone(account, &before)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_record_made_between_listing_and_write_does_not_become_ours() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for account in PROVIDERS {
+        mock.control(account, "set rival app.example.org A 203.0.113.1")?;
+        let publisher =
+            Publisher::with(&mock.directive(account, ""), [app("app", "198.51.100.1")])?;
+        publisher.await_line(&["changes applied"])?;
+        publisher.engine.control().run(app("next", "198.51.100.2"));
+        mock.await_values(account, "next", "A 198.51.100.2")?;
+        ensure!(
+            mock.values(account, "app")?.contains("203.0.113.1"),
+            "{account}"
+        );
+        ensure!(
+            mock.values(account, "_portolan-a.app")?.is_empty(),
+            "{account}"
+        );
+        publisher.await_line(&["app.example.org", "manual"])?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for account in ["cloudflare", "gandi"] {
+        let containers = ["app", "refused", "z"].map(|name| app(name, "198.51.100.1"));
+        let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
+        publisher.await_line(&["refused.example.org", "this name is not allowed"])?;
+        ensure!(mock.values(account, "z")? == "A 198.51.100.1");
+        let before = mock.control(account, "zone")?;
+        ensure!(!before.contains("refused"), "{before}");
+        let engine = publisher.engine.control();
+        engine.run(container("next", "app.example.org", "refused.example.net"));
+        engine.destroy("app");
+        publisher.await_line(&["app.example.org", "this name is not allowed"])?;
+        mock.await_zone(account, &before)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let targets = [
+        "10.0.0.1",
+        "172.16.0.1",
+        "192.168.0.1",
+        "100.64.0.1",
+        "fd00::1",
+        "::ffff:10.0.0.1",
+        "192.168.0.1,198.51.100.1",
+    ];
+    for account in ["cloudflare", "gandi"] {
+        let containers = (0..)
+            .zip(targets)
+            .map(|(n, target)| app(&format!("n{n}"), target).with("portolan.publish", account));
+        let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
+        publisher.await_line(&["n0.example.org", "private"])?;
+        let zone = mock.control(account, "zone")?;
+        ensure!(zone.lines().all(|line| line.contains("n6.")), "{zone}");
+        ensure!(mock.values(account, "n6")? == "A 198.51.100.1");
+    }
+    Ok(())
+}
+
+#[test]
+fn cloudflare_proxies_what_is_asked_for_but_no_private_address() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let direct =
+        |name| app(name, "198.51.100.1").with("external-dns.io/cloudflare-proxied", "false");
+    let containers = [app("a", "198.51.100.1"), direct("b"), app("c", "10.0.0.1")];
+    let lines = "proxied\nnetworks any\nttl 30\ncomment ours\n\
+                 zone_id example.org 0123456789abcdef0123456789abcdef";
+    let publisher = Publisher::with(&mock.directive("cloudflare", lines), containers)?;
+    let zone = |first| {
+        format!(
+            "a.example.org A 198.51.100.1 {first} {MARK} ours\n\
+             b.example.org A 198.51.100.1 60 {MARK} ours\n\
+             c.example.org A 10.0.0.1 60 {MARK} ours"
+        )
+    };
+    mock.await_zone("cloudflare", &zone("1 proxied"))?;
+    publisher.engine.control().run(FakeContainer {
+        id: "next".to_owned(),
+        ..direct("a")
+    });
+    publisher.engine.control().destroy("a");
+    mock.await_zone("cloudflare", &zone("60"))?;
+    ensure!(
+        !mock
+            .control("cloudflare", "requests")?
+            .contains("GET /zones\n")
+    );
+    Ok(())
+}
+
+#[test]
+fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("cloudflare-full", "set quota 200")?;
+    for (account, lines, records, requests) in [
+        ("cloudflare", "", 500, 5),
+        ("cloudflare-txt", "ownership txt", 1000, 7),
+        ("cloudflare-full", "", 200, 11),
+    ] {
+        let containers = (0..500).map(|n| app(&format!("n{n}"), "198.51.100.1"));
+        let publisher = Publisher::with(&mock.directive(account, lines), containers)?;
+        publisher.await_line(&["preflight check passed"])?;
+        let count = |what| anyhow::Ok(mock.control(account, what)?.lines().count());
+        let found = (count("zone")?, count("requests")?);
+        ensure!(found == (records, requests), "{account}: {found:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("webhook", "set simple")?;
+    for account in PROVIDERS {
+        let containers = [
+            app("a", "2001:DB8:0::1"),
+            app("b", "a.example.org").with("external-dns.io/cloudflare-proxied", "true"),
+        ];
+        let publisher = Publisher::with(&mock.directive(account, "ttl 30"), containers)?;
+        publisher.await_line(&["preflight check passed"])?;
+        let count = || anyhow::Ok(mock.control(account, "requests")?.lines().count());
+        let before = count()?;
+        publisher
+            .engine
+            .control()
+            .run(container("far", "far.example.net", "198.51.100.1"));
+        publisher.await_line(&["far.example.net", "outside"])?;
+        ensure!(
+            count()? == before + 1,
+            "{}",
+            mock.control(account, "requests")?
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_webhook_gets_what_it_says_that_it_takes() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("webhook", "set simple")?;
+    mock.control("webhook", "add equal.example.org A 10.0.0.3")?;
+    let containers = [
+        container("a", "a.example.org,*.example.org", "10.0.0.1,10.0.0.2"),
+        app("equal", "10.0.0.3"),
+    ];
+    let publisher = Publisher::with(&mock.directive("webhook", "ownership none"), containers)?;
+    publisher.await_line(&["*.example.org", "refused"])?;
+    publisher.engine.control().destroy("equal");
+    mock.await_zone("webhook", "a.example.org A 10.0.0.1 0")
+}
+
+#[test]
+fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("cloudflare", "set limit 300")?;
+    let directives =
+        mock.directive("cloudflare", "zone example.org example.net") + &mock.directive("gandi", "");
+    let publisher = Publisher::with(&directives, [])?;
+    publisher.await_line(&["none is sent for 300s"])?;
+    publisher.engine.control().run(app("app", "198.51.100.1"));
+    mock.await_values("gandi", "app", "A 198.51.100.1")?;
+    pause(Duration::from_secs(2));
+    ensure!(mock.control("cloudflare", "requests")? == "GET /zones");
+    Ok(())
+}
+
+#[test]
+fn a_mistake_in_right_zone_or_address_is_named_and_no_token_shown() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for (account, lines, path, wanted) in [
+        (
+            "cloudflare",
+            "zone example.net",
+            "/",
+            "has no zone example.net",
+        ),
+        (
+            "cloudflare",
+            "zone_id example.org 1",
+            "/",
+            "has no zone example.org",
+        ),
+        ("gandi", "zone example.net", "/", "has no zone example.net"),
+        ("gandi", "sharing_id other", "/", "has no right"),
+        ("cloudflare", "", "/v3/", "the address is not"),
+        ("gandi", "zone example.org", "/v3/", "the address is not"),
+        ("webhook", "", "/v3/", "the address is not"),
+    ] {
+        let directive = mock
+            .directive(account, lines)
+            .replace(&format!("/{account}"), &format!("{path}{account}"));
+        let publisher = Publisher::with(&format!("debug\n{directive}"), [])?;
+        publisher.await_line(&["reconciliation failed", wanted, "\"hint\":\"check"])?;
+        ensure!(!publisher.site.output().contains(TOKEN));
+    }
+    Ok(())
+}
+
+#[test]
+fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for account in ["cloudflare", "gandi"] {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, "token-that-is-wrong")?;
+        let directive = mock.directive(account, &format!("token_file {}", file.path().display()));
+        let publisher =
+            Publisher::with(&format!("debug\n{directive}"), [app("app", "198.51.100.1")])?;
+        // The mock repeats the token in its answer.
+        let told = eventually(|| {
+            let (_, told) = get(publisher.site.ports.health, "/publish")?;
+            ensure!(told.contains("does not accept the token"), "{told}");
+            Ok(told)
+        })?;
+        std::fs::write(&file, "token-that-may-read")?;
+        publisher.await_line(&["the token has no right", "DNS:Edit"])?;
+        std::fs::write(&file, TOKEN)?;
+        mock.await_values(account, "app", "A 198.51.100.1")?;
+        let all = told + &publisher.site.output() + &publisher.site.metrics()?;
+        ensure!(!all.contains("token-that"), "{all}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let modules = root.join("target/python");
+    if !modules.join("octodns_gandi").exists() {
+        skip("needs octoDNS: run scripts/setup test");
+        return Ok(());
+    }
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let accounts = ["cloudflare", "gandi"];
+    let directives = accounts.map(|account| mock.directive(account, "")).concat();
+    let publisher = Publisher::with(&directives, [app("app", "198.51.100.1,198.51.100.2")])?;
+    for account in accounts {
+        publisher.await_line(&[account, "preflight check passed"])?;
+        mock.control(account, "set page 2")?;
+    }
+    let output = Command::new("python3")
+        .arg(root.join("tests/publish/clients.py"))
+        .args([&format!("http://127.0.0.1:{}", mock.port), TOKEN])
+        .env("PYTHONPATH", modules)
+        .env("no_proxy", "*")
+        .output()?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    publisher.engine.control().run(app("octo", "198.51.100.1"));
+    for account in accounts {
+        publisher.await_line(&[account, "octo.example.org", "conflict"])?;
+    }
+    Ok(())
+}
+
+#[test]
+fn events_and_bad_labels_are_told_in_the_words_of_external_dns_docker() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let publisher = Publisher::with(&mock.directive("webhook", ""), [])?;
+    publisher.await_line(&["preflight check passed"])?;
+    publisher.engine.control().run(app("app", "1.2.3"));
+    publisher.await_line(&["container has invalid", "name-app"])?;
+    eventually(|| {
+        ensure!(
+            publisher
+                .site
+                .metric("external_dns_docker_docker_events_total")?
+                > 0.0
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn an_alias_that_gives_way_to_addresses_is_told() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let containers = [
+        app("a", "10.0.0.1"),
+        container("b", "a.example.org", "far.example.net"),
+    ];
+    let publisher = Publisher::with(&mock.directive("webhook", ""), containers)?;
+    publisher.await_line(&["a.example.org", "addresses come first"])?;
+    mock.await_values("webhook", "a", "A 10.0.0.1")
+}
+
+/// A container that wants its own name below `example.org`.
+fn app(label: &str, target: &str) -> FakeContainer {
+    container(label, &format!("{label}.example.org"), target)
+}
