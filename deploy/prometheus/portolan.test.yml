@@ -86,3 +86,41 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: portolan, instance: a}
             exp_annotations: {summary: "all upstreams of a were down: names of the world are not answered"}
+
+  # Member a has not succeeded since the start; b stands by; c is well.
+  - interval: 1m
+    input_series:
+      - series: 'portolan_publish_active{job="portolan", instance="a", publisher="p"}'
+        values: 1+0x15
+      - series: 'portolan_publish_active{job="portolan", instance="b", publisher="p"}'
+        values: 0+0x15
+      - series: 'portolan_publish_active{job="portolan", instance="c", publisher="p"}'
+        values: 1+0x15
+      - series: 'portolan_publish_last_success_timestamp_seconds{job="portolan", instance="a", publisher="p"}'
+        values: 0+0x15
+      - series: 'portolan_publish_last_success_timestamp_seconds{job="portolan", instance="c", publisher="p"}'
+        values: 0+60x15
+      - series: 'portolan_publish_failures{job="portolan", instance="a", publisher="p"}'
+        values: 0+1x15
+      - series: 'portolan_publish_records{job="portolan", instance="a", publisher="p", state="held"}'
+        values: 6+0x15
+      - series: 'portolan_publish_records{job="portolan", instance="c", publisher="p", state="published"}'
+        values: 6+0x15
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: PortolanPublishStale
+      - eval_time: 11m
+        alertname: PortolanPublishStale
+        exp_alerts:
+          - exp_labels: {severity: page, job: portolan, instance: a, publisher: p}
+            exp_annotations: {summary: "the zones of p are not kept up to date"}
+      - eval_time: 11m
+        alertname: PortolanPublishFailing
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p}
+            exp_annotations: {summary: "p keeps failing at a: the log says why"}
+      - eval_time: 11m
+        alertname: PortolanPublishStuck
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p, state: held}
+            exp_annotations: {summary: "names of p are held: see portolan publish"}
