@@ -104,6 +104,18 @@ old-member:
     PORTOLAN_OLD_MEMBER="$PWD/target/old-member/target/debug/portolan" \
         cargo nextest run --locked --test integration -E 'test(/^gossip::ages::/)'
 
+# Publishing for an hour with providers that hang, refuse, lie and lose answers. Then 10 minutes beside a rival at each server, a
+# partition of a minute (as root), and 100,000 random zones. Not by nextest, which ends long tests.
+soak-publish seconds="3600":
+    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture publish::soak
+    PORTOLAN_SOAK_SECONDS=600 cargo test --locked --test integration publish::beside
+    PORTOLAN_SOAK_SECONDS=60 cargo test --locked --test integration gossip::publish::a_partition
+    PORTOLAN_RANDOM_ZONES=100000 cargo test --locked -p portolan-publish plan::properties
+
+# How soon a container has its record at BIND, Knot DNS and PowerDNS, and what 10,000 names cost.
+bench-publish *arguments:
+    cargo bench --locked --bench publish -- {{ arguments }}
+
 # Fuzz one target, from what was found before and from our own seeds: query, message, https, proxy.
 fuzz target seconds="600":
     mkdir -p fuzz/corpus/{{ target }}

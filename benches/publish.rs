@@ -1,0 +1,137 @@
+//! How soon a container has its record at BIND, Knot DNS and PowerDNS, and what 10,000 names
+//! cost. `--binary PATH` measures another program.
+
+#![expect(clippy::print_stdout, reason = "figures are for people")]
+
+#[path = "../tests/publish/peer.rs"]
+#[expect(dead_code, reason = "tests need more of it")]
+mod peer;
+#[path = "../tests/support.rs"]
+#[expect(dead_code, reason = "tests need more of it")]
+mod support;
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Client;
+use portolan_testkit::cluster::Series;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::process::Launch;
+use portolan_testkit::process::Process;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
+
+use peer::Kind;
+use peer::Peer;
+use peer::SECRET;
+
+/// So many containers start, and a tenth of them stop.
+const STARTS: usize = 100;
+
+fn main() -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let _entered = runtime.enter();
+    for measure in [many_names, latency] {
+        for kind in Kind::all() {
+            let directory = tempfile::tempdir()?;
+            let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
+            println!("{kind:?}: {}", measure(&engine, &kind.start()?)?);
+        }
+    }
+    Ok(())
+}
+
+/// From the start of a container to its record, and from its end to none.
+fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
+    let _server = start(engine, Some(peer))?;
+    let (mut starts, mut stops) = (Series::default(), Series::default());
+    for number in 0..STARTS {
+        let name = format!("n{number}.example.org");
+        let has = || {
+            anyhow::Ok(
+                !Client::udp(peer.addr())
+                    .query(&name, RecordType::A)?
+                    .answers
+                    .is_empty(),
+            )
+        };
+        engine.control().run(container(&name, &name));
+        starts.add(time_until(has)?);
+        if number % 10 == 0 {
+            engine.control().destroy(&name);
+            stops.add(time_until(|| Ok(!has()?))?);
+        }
+    }
+    Ok(format!("start {starts}; stop {stops} (bar 2 s)"))
+}
+
+/// Time to publish 10,000 names, and the memory beyond that of a server which only answers them.
+fn many_names(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
+    for id in 0..200 {
+        let names: Vec<_> = (0..50).map(|n| format!("n{n}-{id}.example.org")).collect();
+        engine
+            .control()
+            .put(container(&format!("c{id}"), &names.join(",")));
+    }
+    let (plain, server) = (start(engine, None)?, start(engine, Some(peer))?);
+    let has = |text: &str| Ok(server.lines().iter().any(|line| line.contains(text)));
+    let time = time_until(|| has("preflight check passed"))?;
+    // The next cycle reads them all back.
+    engine.control().run(container("far", "far.example.net"));
+    time_until(|| has("name left alone"))?;
+    ensure!(peer.records()?.len() > 20_000);
+    pause(Duration::from_secs(5));
+    let more = server
+        .anonymous_kib()?
+        .saturating_sub(plain.anonymous_kib()?);
+    let before = server.processor_time()?;
+    engine.control().run(container("idle", "idle.example.net"));
+    time_until(|| has("idle.example.net."))?;
+    let idle = server.processor_time()? - before;
+    Ok(format!(
+        "10,000 names in {time:.1?} (bar 10 s), {more} KiB more (bar 10 MiB), an idle cycle \
+         {idle:.0?} of the processor (bar for its plan 50 ms)"
+    ))
+}
+
+/// A container whose names are answered and published.
+fn container(id: &str, names: &str) -> FakeContainer {
+    FakeContainer::new(id, "joyride.host.name", names).with("portolan.publish", "true")
+}
+
+/// Starts a server, which may publish at a peer.
+fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<Process> {
+    let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
+    let binary = binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_portolan"));
+    let lines = "owner home\nzone example.org\nkey portolan\nlinger 0s";
+    let publish = peer.map(|peer| format!("publish rfc2136 {} {{\n{lines}\n}}", peer.addr()));
+    let corefile = format!(
+        ".:{} {{\nbind 127.0.0.1\ndocker-cluster {{\ndocker_socket {}\nhost_ip 192.0.2.5\n\
+         linger 0s\n}}\n{}\n}}",
+        free_port(),
+        engine.path().display(),
+        publish.unwrap_or_default()
+    );
+    let launch = Launch::new(std::fs::canonicalize(binary).context("no such binary")?);
+    launch
+        .env("PORTOLAN_RFC2136_SECRET", SECRET)
+        .corefile(&corefile)
+        .start()
+}
+
+/// How long it takes until something holds.
+fn time_until(holds: impl Fn() -> anyhow::Result<bool>) -> anyhow::Result<Duration> {
+    let begin = clock();
+    while !holds()? {
+        ensure!(
+            begin.elapsed() < Duration::from_mins(2),
+            "it does not happen"
+        );
+        pause(Duration::from_millis(20));
+    }
+    Ok(begin.elapsed())
+}
