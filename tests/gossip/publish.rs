@@ -6,6 +6,7 @@ use portolan_testkit::cluster::Node;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
+use super::site::DETECTION;
 use super::site::on_hosts;
 use super::site::on_loopback;
 use crate::publish::mock::Mock;
@@ -28,7 +29,11 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     prepare(&mut cluster, &mock.directive(AT, ""));
     // Its names are published all the same.
     cluster.node_mut(2).settings.directives.clear();
-    cluster.start()?;
+    // The second one makes the common name, and the first one changes it.
+    cluster.node_mut(1).start()?;
+    mock.await_values(AT, "all", "A 10.0.0.2")?;
+    cluster.node_mut(0).start()?;
+    cluster.node_mut(2).start()?;
     mock.await_values(AT, "all", ALL)?;
     await_active(&cluster, &[true, false])?;
     let cycles = || {
@@ -47,6 +52,7 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     mock.await_values(AT, "new", "")?;
     ensure!(cycles() == before);
 
+    cluster.settle(&cluster.all(), &cluster.truth(&cluster.all()), DETECTION)?;
     let begin = clock();
     cluster.node_mut(0).kill()?;
     mock.await_values(AT, "all", "A 10.0.0.2 A 10.0.0.3")?;

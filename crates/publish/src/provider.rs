@@ -44,6 +44,9 @@ pub trait Provider: Send + 'static {
         is_known: bool,
     ) -> impl Future<Output = Applied> + Send;
 
+    /// Another member may have written as our owner: values that we did not send can be ours.
+    fn expect_others(&mut self) {}
+
     /// Lets go of what a cycle needed.
     fn rest(&mut self);
 }

@@ -316,6 +316,9 @@ impl<P: Provider> Publisher<P> {
     ) -> Result<Cycle, Failure> {
         let mut cycle = Cycle::default();
         for _ in 0..ROUNDS {
+            if self.others.doubt.is_some() {
+                self.provider.expect_others();
+            }
             let names = wishes.iter().map(|wish| &wish.name);
             let names = names.filter(|name| name.is_within(&zone.apex));
             let questions = questions(names.chain(&zone.ours), &self.config.settings);

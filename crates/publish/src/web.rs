@@ -299,5 +299,11 @@ impl Provider for Web {
         Applied { outcomes, failure }
     }
 
+    fn expect_others(&mut self) {
+        if self.settings.ownership == Ownership::Txt {
+            self.sent.clear();
+        }
+    }
+
     fn rest(&mut self) {}
 }
