@@ -16,7 +16,6 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Client;
-use portolan_testkit::cluster::Series;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process::Launch;
@@ -48,7 +47,7 @@ fn main() -> anyhow::Result<()> {
 /// From the start of a container to its record, and from its end to none.
 fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
     let _server = start(engine, Some(peer))?;
-    let (mut starts, mut stops) = (Series::default(), Series::default());
+    let (mut starts, mut stops) = (Vec::new(), Vec::new());
     for number in 0..STARTS {
         let name = format!("n{number}.example.org");
         let has = || {
@@ -60,13 +59,18 @@ fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
             )
         };
         engine.control().run(container(&name, &name));
-        starts.add(time_until(has)?);
+        starts.push(time_until(has)?);
         if number % 10 == 0 {
             engine.control().destroy(&name);
-            stops.add(time_until(|| Ok(!has()?))?);
+            stops.push(time_until(|| Ok(!has()?))?);
         }
     }
-    Ok(format!("start {starts}; stop {stops} (bar 2 s)"))
+    starts.sort();
+    let (median, late) = (starts[STARTS / 2], starts[STARTS * 99 / 100 - 1]);
+    let stop = stops.into_iter().max().unwrap_or_default();
+    Ok(format!(
+        "start: median {median:.2?}, 99% {late:.2?}; stop: worst {stop:.2?} (bars 2 s)"
+    ))
 }
 
 /// Time to publish 10,000 names, and the memory beyond that of a server which only answers them.
