@@ -11,13 +11,13 @@ use portolan_testkit::client::Load;
 use portolan_testkit::client::Plan;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
 use super::site::BINARY;
 use super::site::Ports;
 use super::site::Site;
-use super::site::choose_port;
 use crate::observe::http;
 
 /// A server that looks at its Corefile every two seconds.
@@ -96,7 +96,7 @@ fn imported_files_are_looked_at_too() -> anyhow::Result<()> {
 fn ports_and_addresses_come_and_go() -> anyhow::Result<()> {
     let site = Site::start(PLAIN)?;
     let added = Ports {
-        dns: choose_port(),
+        dns: free_port(),
         ..site.ports
     };
     let text = |ports: Ports, bind: &str| ports.fill(&PLAIN.replace("127.0.0.1\n", bind));
@@ -146,7 +146,7 @@ fn ports_and_addresses_come_and_go() -> anyhow::Result<()> {
 fn a_port_that_was_given_up_is_free_again() -> anyhow::Result<()> {
     let site = Site::start(PLAIN)?;
     let moved = Ports {
-        dns: choose_port(),
+        dns: free_port(),
         ..site.ports
     };
     site.rewrite(&moved.fill(PLAIN))?;

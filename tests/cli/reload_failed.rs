@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
 use super::site::Site;
-use super::site::choose_port;
 
 /// A server that looks at its Corefile every two seconds.
 const WATCHED: &str = ".:@dns {
@@ -110,9 +110,9 @@ fn a_file_that_is_emptied_or_removed_is_refused() -> anyhow::Result<()> {
 #[test]
 fn what_cannot_be_opened_leaves_everything_as_it_was() -> anyhow::Result<()> {
     let site = Site::start(WATCHED)?;
-    let taken = choose_port();
+    let taken = free_port();
     let other = UdpSocket::bind((Ipv4Addr::LOCALHOST, taken))?;
-    let free = choose_port();
+    let free = free_port();
     // No address of this host.
     let health = format!("health 192.0.2.77:{free}");
     let metrics = format!("prometheus 127.0.0.1:{free}");

@@ -15,6 +15,7 @@ use portolan_testkit::client::Client;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::Action;
@@ -22,7 +23,6 @@ use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::Reply;
 
 use super::site::Site;
-use super::site::choose_port;
 use super::site::ensure_rcode;
 use crate::support::portolan;
 
@@ -255,7 +255,7 @@ async fn timing_a_start_that_waits_can_be_ended() -> anyhow::Result<()> {
         let mut process = portolan()
             .corefile(&format!(
                 ".:{} {{\n bind 127.0.0.1\n forward . up.example {{\n resolver {}\n }}\n}}\n",
-                choose_port(),
+                free_port(),
                 resolver.addr()
             ))
             .start()?;

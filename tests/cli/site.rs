@@ -20,6 +20,7 @@ use portolan_testkit::client::Client;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::Process;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
@@ -72,10 +73,10 @@ impl Ports {
     /// Chooses ports.
     pub(crate) fn choose() -> Self {
         Self {
-            dns: choose_port(),
-            health: choose_port(),
-            ready: choose_port(),
-            metrics: choose_port(),
+            dns: free_port(),
+            health: free_port(),
+            ready: free_port(),
+            metrics: free_port(),
         }
     }
 
@@ -290,12 +291,6 @@ pub(crate) fn finish(mut command: Command, input: &str) -> anyhow::Result<Ended>
         stderr.read_to_string(&mut ended.stderr)?;
     }
     Ok(ended)
-}
-
-/// A port that is free for UDP and TCP on all addresses just now, below those
-/// that the system gives to clients.
-pub(crate) fn choose_port() -> u16 {
-    portolan_testkit::process::free_port()
 }
 
 /// Fails unless a response has this code.

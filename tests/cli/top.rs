@@ -5,12 +5,12 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
 use super::site::BINARY;
 use super::site::Ended;
 use super::site::Site;
-use super::site::choose_port;
 use super::site::finish;
 use crate::observe::http;
 use crate::support::needs;
@@ -29,7 +29,7 @@ const COREFILE: &str = ".:@dns {
 
 /// Starts it.
 fn start() -> anyhow::Result<(Site, String)> {
-    let nobody = choose_port().to_string();
+    let nobody = free_port().to_string();
     let site = Site::start(&COREFILE.replace("@nobody", &nobody))?;
     Ok((site, format!("127.0.0.1:{nobody}")))
 }

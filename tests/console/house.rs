@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use serde_json::Value;
 
 use crate::cli::site::Site;
-use crate::cli::site::choose_port;
 use crate::dns::upstream::Upstream;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
@@ -257,7 +257,7 @@ impl House {
             "" => String::new(),
             to => format!("cache\n    forward . {to} {{\n        health_check 1s\n    }}"),
         };
-        let ports = [choose_port(), choose_port()];
+        let ports = [free_port(), free_port()];
         let cluster = |own: usize| {
             format!(
                 "cluster_enabled true\n        cluster_port {}\n        cluster_bind_addr \

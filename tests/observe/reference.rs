@@ -10,13 +10,13 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::Authority;
 use portolan_testkit::upstream::FakeUpstream;
 
 use super::exposition::Exposition;
 use crate::cli::site::Site;
-use crate::cli::site::choose_port;
 use crate::support::needs;
 
 /// Families, with their types and the names of their labels.
@@ -25,8 +25,8 @@ pub(crate) type Reference = BTreeMap<String, (String, Vec<String>)>;
 /// A Corefile with everything that has metrics: blocks that drop and refuse, a cluster
 /// of one, upstreams in the clear and over TLS.
 fn corefile(engine: &str, upstream: &str) -> String {
-    let cluster_port = choose_port();
-    let discovery_port = choose_port();
+    let cluster_port = free_port();
+    let discovery_port = free_port();
     format!(
         "dropped.example:@dns {{
     bind 127.0.0.1
@@ -171,7 +171,7 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let directory = tempfile::tempdir()?;
     let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
     let authority = Authority::new()?;
-    let encrypted = choose_port();
+    let encrypted = free_port();
     let corefile =
         corefile(
             &engine.path().display().to_string(),

@@ -2,13 +2,13 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
 use super::peer::Kind;
 use super::peer::SECRET;
 use super::site::container;
 use crate::cli::site::Site;
-use crate::cli::site::choose_port;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
@@ -32,7 +32,7 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         let run = |id, name: &str, target| engine.control().run(container(id, name, target));
         run("a", "app.example.org", "198.51.100.7");
         let port = peer.addr().port().to_string();
-        let health = choose_port();
+        let health = free_port();
         let site = Site::start_with(COREFILE, |launch, _| {
             launch
                 .file("tsig_secret", SECRET)
