@@ -122,12 +122,14 @@ fn an_admin_port_that_another_program_has_is_taken_once_it_is_free() -> anyhow::
     drop(taken);
     let (health, metrics) = (ports[0], ports[2]);
     wait_for(|| get(health, "/health").ok()).with_context(|| site.output())?;
-    let (_, exposed) = get(metrics, "/metrics")?;
-    ensure!(
-        exposed.contains("\nportolan_admin_endpoints_waiting 0\n"),
-        "{exposed}"
-    );
-    Ok(())
+    // The ports are opened one after the other.
+    let none_waits = || {
+        let (_, exposed) = get(metrics, "/metrics").ok()?;
+        exposed
+            .contains("\nportolan_admin_endpoints_waiting 0\n")
+            .then_some(())
+    };
+    wait_for(none_waits).with_context(|| site.output())
 }
 
 #[test]
