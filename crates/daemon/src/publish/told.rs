@@ -19,6 +19,8 @@ pub(crate) struct ToldZone {
     pub(crate) zone: String,
     /// When all was last as it should be.
     pub(super) success: Option<String>,
+    /// The member that publishes, if it is not this one.
+    pub(super) elsewhere: Option<String>,
     /// What is wrong.
     pub(super) failure: Option<String>,
     /// What to do about it.
@@ -138,6 +140,7 @@ fn zone((publisher, zone): &Place, report: &Report) -> ToldZone {
         publisher: publisher.to_string(),
         zone: zone.to_string(),
         success: report.success.map(date),
+        elsewhere: report.elsewhere.clone(),
         failure: failure.map(|(failure, _)| failure.clone()),
         hint: hint.filter(|hint| !hint.is_empty()),
         names: names
