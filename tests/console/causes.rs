@@ -4,13 +4,13 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::netns::Namespace;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
 use super::house::Engine;
 use super::lists::told;
 use super::problems::member;
 use crate::cli::site::Site;
-use crate::cli::site::choose_port;
 use crate::dns::upstream::Upstream;
 use crate::observe::explain::await_told;
 use crate::support::needs;
@@ -80,7 +80,7 @@ fn names_of_another_member_are_told_with_it_also_when_it_is_away() -> anyhow::Re
     let (here, there) = (Engine::start()?, Engine::start()?);
     here.run("web", "app.example.org");
     there.run("app", "app.example.org,wiki.example.org");
-    let ports = [choose_port(), choose_port()];
+    let ports = [free_port(), free_port()];
     let site = here.serve_with(&member("nas", ports[0], ports[1]), "", &[])?;
     let attic = member("attic", ports[1], ports[0]);
     let attic = start(&there, &format!("host_ip 192.0.2.11\n{attic}"))?;

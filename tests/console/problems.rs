@@ -5,13 +5,13 @@ use std::net::UdpSocket;
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
 use super::house::Engine;
 use super::lists::told;
 use crate::cli::site::Site;
-use crate::cli::site::choose_port;
 use crate::dns::upstream::Upstream;
 
 #[test]
@@ -97,7 +97,7 @@ fn questions_that_find_no_place_are_a_problem() -> anyhow::Result<()> {
 #[test]
 fn an_upstream_that_fails_beside_others_is_a_problem() -> anyhow::Result<()> {
     let (engine, good) = (Engine::start()?, Upstream::answering(60)?);
-    let gone = format!("127.0.0.1:{}", choose_port());
+    let gone = format!("127.0.0.1:{}", free_port());
     let lines = format!("forward . {gone} {} {{\npolicy sequential\n}}", good.addr());
     let site = engine.serve(&lines, &[])?;
     provoke(
@@ -127,7 +127,7 @@ fn a_forwarding_loop_is_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn members_with_one_name_are_a_problem() -> anyhow::Result<()> {
-    let (engine, ports) = (Engine::start()?, [choose_port(), choose_port()]);
+    let (engine, ports) = (Engine::start()?, [free_port(), free_port()]);
     let site = engine.serve_with(&member("nas", ports[0], ports[1]), "", &[])?;
     let _other = engine.serve_with(&member("nas", ports[1], ports[0]), "", &[])?;
     await_problem(&site, "name_clash", Some("Two hosts are called nas."))

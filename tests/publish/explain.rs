@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
@@ -11,7 +12,6 @@ use super::peer::Kind;
 use super::site::Publisher;
 use super::site::container;
 use crate::cli::site::Site;
-use crate::cli::site::choose_port;
 use crate::console::lists::told;
 use crate::console::problems::await_problem;
 use crate::console::schema::Api;
@@ -100,7 +100,7 @@ fn a_dry_run_is_not_told_as_published() -> anyhow::Result<()> {
 
 #[test]
 fn a_server_that_is_not_there_is_a_reason_and_a_problem() -> anyhow::Result<()> {
-    let nobody = SocketAddr::from(([127, 0, 0, 1], choose_port()));
+    let nobody = SocketAddr::from(([127, 0, 0, 1], free_port()));
     let Publisher { site, engine } = &Publisher::start(nobody, "")?;
     engine
         .control()
