@@ -4,6 +4,7 @@ mod agreement;
 mod browser;
 mod causes;
 mod container;
+mod directives;
 mod events;
 mod explain;
 mod house;

@@ -65,6 +65,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps its old configuration: the new one has mistakes"
 
+      - alert: PortolanCertificateExpired
+        expr: portolan_tls_certificate_expiry_seconds{job="portolan"} == 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "the certificate of {{ $labels.name }} at {{ $labels.instance }} has expired"
+
       - alert: PortolanLogLinesDropped
         expr: increase(portolan_log_lines_dropped_total{job="portolan"}[15m]) > 0
         labels: {severity: ticket}

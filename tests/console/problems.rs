@@ -25,6 +25,19 @@ fn a_new_server_with_upstreams_says_how_to_get_names() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_new_server_names_the_label_that_it_reads() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let site = engine.serve_with("label dns.name", "", &[])?;
+    await_problem(&site, "docker_away", None)?;
+    let status = told(&site, "status")?;
+    ensure!(
+        status["text"] == "Give a container the label dns.name.",
+        "{status}"
+    );
+    Ok(())
+}
+
+#[test]
 fn bad_labels_are_a_problem_while_their_containers_run() -> anyhow::Result<()> {
     let mut engine = Engine::start()?;
     engine.run("a", "http://a.example.org/");

@@ -185,3 +185,18 @@ fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn a_change_of_a_zone_file_that_is_not_taken_is_a_problem() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let site = engine.serve("file db example.org", &[("db", ZONE)])?;
+    site.ports.await_address("ns.example.org", [192, 0, 2, 1])?;
+    let file = site.process.directory().join("db");
+    fs::write(&file, format!("{ZONE}new A 192.0.2\n"))?;
+    let title = "The last change of the zone example.org is not in effect.";
+    await_problem(&site, "bad_zone_file", Some(title))?;
+    let near = &told(&site, "explain?name=new.example.org")?["near"];
+    ensure!(near[0]["remedy"].to_string().contains("db:8:"), "{near}");
+    fs::write(&file, ZONE)?;
+    await_problem(&site, "bad_zone_file", None)
+}

@@ -28,6 +28,7 @@ fn the_archive_has_a_binary_that_runs_checksums_and_a_list_of_crates() -> anyhow
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
     let name = format!("portolan-{}-{target}", env!("CARGO_PKG_VERSION"));
     let mut archive = Command::new(source.join("scripts/archive"));
+    archive.env("CARGO_NET_OFFLINE", "true");
     archive.arg(binary).arg(target).arg(directory.path());
     let run = |line: &str| {
         succeed(

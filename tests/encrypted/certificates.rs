@@ -27,6 +27,7 @@ use super::home::ask;
 use super::home::encrypt;
 use super::home::has;
 use crate::cli::site::run;
+use crate::observe::http;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -58,7 +59,7 @@ fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow
 
 #[test]
 fn the_key_of_another_changes_nothing_and_an_expired_certificate_is_shown() -> anyhow::Result<()> {
-    let home = Home::start("")?;
+    let home = Home::start("health 127.0.0.1:@health")?;
     let expired = home.authority.issue(&[NAME], Validity::Expired)?;
     fs::write(home.path("key.pem"), &expired.key)?;
     has(
@@ -78,7 +79,9 @@ fn the_key_of_another_changes_nothing_and_an_expired_certificate_is_shown() -> a
         "ERROR",
     )?;
     has(&format!("{:?}", ask(&mut home.connect(NAME)?)), "expired")?;
-    home.await_metric(&left, 0.0)
+    home.await_metric(&left, 0.0)?;
+    let (_, status) = http::get(home.site.ports.health, "/api/v1/status")?;
+    has(&status, "certificate_expired")
 }
 
 #[test]

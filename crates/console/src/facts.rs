@@ -76,6 +76,8 @@ pub struct ZoneFacts {
     pub state: ZoneState,
     /// How many records it has.
     pub records: usize,
+    /// Why its file is not taken as it is now.
+    pub mistake: Option<String>,
 }
 
 /// How a zone stands to a name in it.
@@ -159,6 +161,11 @@ pub enum Suspicion {
     },
     /// The name is in a rule for Traefik, and rules are not read.
     RuleNotRead {
+        /// Where `docker-cluster` is written.
+        written: String,
+    },
+    /// `only` does not select the container.
+    NotSelected {
         /// Where `docker-cluster` is written.
         written: String,
     },

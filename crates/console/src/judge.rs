@@ -322,6 +322,14 @@ impl Facts {
                 format!("{has} it in a rule for Traefik, and rules are not read."),
                 format!("Add traefik_labels to docker-cluster ({written})."),
             ),
+            Suspicion::NotSelected { written } => (
+                "not_selected",
+                format!(
+                    "{} would have it, and matches no selector of only.",
+                    capital(&who)
+                ),
+                format!("Give it a label that only of docker-cluster ({written}) selects."),
+            ),
             Suspicion::BadLine { fault } => (
                 "bad_line",
                 format!("{has} it, and {fault}."),
@@ -365,6 +373,13 @@ impl Facts {
             }
         }
         near.truncate(MAX_NEAR);
+        if let Some(mistake) = self.zone.as_ref().and_then(|zone| zone.mistake.as_ref()) {
+            near.push(Near {
+                cause: "bad_zone_file".to_owned(),
+                text: "The last change of the zone's file is not in effect.".to_owned(),
+                remedy: Some(format!("Mend it: {mistake}")),
+            });
+        }
         if self.known == Known::Nothing && !matches!(cause, "zone" | "hidden_by_zone") {
             // The first slip is the cause, if that is a slip.
             let is_cause = |(_, is_slip): &&(String, bool)| cause == "misspelled" && *is_slip;

@@ -49,6 +49,8 @@ pub const UNWELL: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-1
 pub struct Home {
     /// What became of questions, oldest first.
     pub samples: Vec<Sample>,
+    /// A label that gives a container a name; none without an engine.
+    pub label: Option<String>,
     /// Names that came and went, newest first.
     pub ports: Vec<Port>,
     /// The same in words.
@@ -71,8 +73,8 @@ struct HomePage<'a> {
     headline: Headline,
     /// The name in the question.
     question: &'a str,
-    /// Whether the headline asks for a first name.
-    is_new: bool,
+    /// The label for a first name, if the headline asks for one.
+    label: Option<&'a str>,
     /// The chart.
     coast: String,
     /// The same in figures.
@@ -134,7 +136,7 @@ pub fn home_page(status: &Status, home: &Home) -> String {
         frame: Frame::new(&status.host, &status.title, status.problems.is_empty()),
         headline: Headline::of_status(status),
         question: last.map_or("", |change| &change.name),
-        is_new: status.title == NO_NAMES,
+        label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
         coast: coast(&home.samples, &home.ports),
         figures: Figure::all(status),
         changes: home.changes.get(..MAX_CHANGES).unwrap_or(&home.changes),

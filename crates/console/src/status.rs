@@ -120,8 +120,10 @@ pub struct Health {
     pub bad_files: Vec<String>,
     /// Running containers with labels that cannot be used.
     pub bad_labels: u64,
-    /// Whether names come from an engine.
-    pub has_docker: bool,
+    /// A label that gives a container a name; none without an engine.
+    pub label: Option<String>,
+    /// Names of the certificates that have expired.
+    pub expired_certificates: Vec<String>,
     /// Names that several members have.
     pub name_clashes: Vec<String>,
     /// Answers within the last minute.
@@ -175,7 +177,10 @@ impl Health {
             ),
             None if self.lacks_names() => (
                 NO_NAMES.to_owned(),
-                "Give a container the label joyride.host.name.".to_owned(),
+                self.label.as_ref().map_or_else(
+                    || "Names come from docker-cluster, hosts or file.".to_owned(),
+                    |label| format!("Give a container the label {label}."),
+                ),
             ),
             None => ("All is well.".to_owned(), self.summary()),
         };
@@ -194,7 +199,7 @@ impl Health {
         self.names == 0
             && self.zones.is_empty()
             && self.publishing.is_empty()
-            && (self.has_docker || self.upstreams.is_empty())
+            && (self.label.is_some() || self.upstreams.is_empty())
     }
 
     /// What there is when all is well.

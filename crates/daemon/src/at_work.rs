@@ -147,6 +147,11 @@ impl Layout {
         self.engines().next().is_some()
     }
 
+    /// A label that gives a container a name.
+    pub(crate) fn label(&self) -> Option<String> {
+        self.engines().next()?.reasons.label().map(str::to_owned)
+    }
+
     /// The engines that names come from.
     pub(crate) fn engines(&self) -> impl Iterator<Item = &Engine> {
         let sources = self.sources.iter();

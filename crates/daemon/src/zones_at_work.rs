@@ -24,6 +24,8 @@ pub(crate) struct ZoneAtWork {
     pub(crate) plugin: &'static str,
     /// Its records with the names of other directives, or why there are none.
     pub(crate) content: Result<Arc<Zone>, Absence>,
+    /// Why its file is not taken as it is now.
+    pub(crate) mistake: Option<String>,
 }
 
 // === impl ZonesAtWork ===
@@ -45,7 +47,7 @@ impl ZonesAtWork {
         }
         let served = self.served.now();
         let apex = served.apex_of(name)?;
-        let (plugin, _) = self
+        let (plugin, given) = self
             .given
             .iter()
             .find(|(_, zones)| zones.borrow().apex_of(apex) == Some(apex))?;
@@ -57,6 +59,7 @@ impl ZonesAtWork {
             apex: apex.clone(),
             plugin,
             content,
+            mistake: given.borrow().mistake(apex).map(str::to_owned),
         })
     }
 }

@@ -71,6 +71,8 @@ pub enum Reason {
     BadName(String),
     /// It has the name in a rule for Traefik, and rules are not read.
     RuleNotRead,
+    /// It would have the name if `only` selected it.
+    NotSelected,
     /// It has the name, and there is no address for it.
     NoAddress,
 }
@@ -125,6 +127,11 @@ impl Reasons {
             }
         });
         Some(witnesses)
+    }
+
+    /// The last of the labels that hold names, to show to a beginner.
+    pub fn label(&self) -> Option<&str> {
+        self.0.config.labels.last().map(String::as_str)
     }
 
     /// For how long the rows of a container stay that has lost its process.

@@ -84,6 +84,13 @@ impl Dns64 {
 }
 
 impl Finisher for Dns64 {
+    fn uncounted(&self) -> Option<Arc<dyn Finisher>> {
+        Some(Arc::new(Self {
+            translated: IntCounter::new("uncounted", "Never read.").ok()?,
+            ..*self
+        }))
+    }
+
     fn may_follow_up(&self, request: &Request<'_>) -> bool {
         let query = request.query;
         // RFC 6147 §5.5: who validates by itself gets what is signed.

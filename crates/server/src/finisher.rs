@@ -1,6 +1,7 @@
 //! Finishers: they see a response last.
 
 use std::fmt;
+use std::sync::Arc;
 
 use portolan_proto::Flags;
 use portolan_proto::Message;
@@ -21,6 +22,11 @@ pub trait Finisher: fmt::Debug + Send + Sync {
     /// Another question to ask because of the response so far, which its own response then
     /// takes the place of. There is none so far if upstreams have failed.
     fn follow_up(&self, _: &Request<'_>, _: Option<&Message>) -> Option<Rewritten> {
+        None
+    }
+
+    /// A copy that counts nothing, if the finisher counts.
+    fn uncounted(&self) -> Option<Arc<dyn Finisher>> {
         None
     }
 

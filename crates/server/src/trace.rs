@@ -74,6 +74,8 @@ pub struct Trace {
     /// The name that the stages are asked about: guards may have put it in place of the
     /// one in the question.
     pub asked: Name,
+    /// The type that they are asked about in the end.
+    pub asked_type: Rtype,
     /// What guards and stages say, in this order.
     pub notes: Vec<Note>,
     /// What the local names say, whether they are reached or not.
@@ -183,6 +185,7 @@ fn trace_over(
         zone: found.map(|(zone, _)| zone.clone()),
         block: found.and_then(|(_, copy)| copies.original(copy)).cloned(),
         asked: qname.clone(),
+        asked_type: *qtype,
         notes: Vec::new(),
         local: LocalWord::default(),
         plugin: "",
@@ -205,14 +208,13 @@ fn trace_over(
         &shared, &snapshot, block, query, &received, &mut out, &mut None,
     ) {
         Ok(outcome) => trace.decided(outcome, out),
-        Err(pending) => trace.waits(pending, &copies),
+        Err(pending) => trace.waits(pending, &copies, &shared),
     }
     trace.notes = notes.take();
-    let rewritten = trace.notes.iter().rev().find_map(Note::in_place);
-    if let Some(asked) = rewritten {
-        trace.asked = asked.clone();
+    if let Some(asked) = notes.asked() {
+        (trace.asked, trace.asked_type) = asked;
     }
-    trace.local = LocalWord::about(&trace.asked, *qtype, block.local(), &snapshot);
+    trace.local = LocalWord::about(&trace.asked, trace.asked_type, block.local(), &snapshot);
     trace
 }
 
@@ -229,7 +231,7 @@ impl Trace {
     }
 
     /// Notes a query that waits: for upstreams, unless an answer of theirs is kept.
-    fn waits(&mut self, pending: Box<Pending>, copies: &Copies) {
+    fn waits(&mut self, pending: Box<Pending>, copies: &Copies, shared: &Shared) {
         self.plugin = pending.plugin();
         let original = copies.original(pending.block());
         let resolver = original.and_then(|block| block.resolver());
@@ -239,11 +241,17 @@ impl Trace {
         let special = pending.resolver();
         let special = special.and_then(|resolver| resolver.cached(&question, now()));
         self.is_special = special.is_some();
-        self.kept = resolver.peek(&question, now()).filter(|_| !self.is_special);
+        // A kept answer is not the client's if `rewrite` points its alias elsewhere.
+        let is_final = |kept: &Peeked| !self.is_special && !pending.redirects(&kept.answer);
+        self.kept = resolver.peek(&question, now()).filter(is_final);
         let kept = self.kept.as_ref().map(|kept| kept.answer.clone());
         if let Some(answer) = special.or(kept) {
-            let mut out = Vec::new();
-            pending.respond(Ok(answer), now(), None, &mut out);
+            let (result, mut out) = (Ok(answer), Vec::new());
+            match pending.lead_on(shared, &result, &mut out) {
+                Some(Some(next)) => return self.waits(next, copies, shared),
+                Some(None) => {}
+                None => pending.respond(result, now(), None, &mut out),
+            }
             self.ending = ending(out);
             return;
         }

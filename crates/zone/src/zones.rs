@@ -19,6 +19,8 @@ use crate::Zone;
 pub struct Zones {
     /// Each zone, or why it is not there.
     by_apex: BTreeMap<Name, Result<Arc<Zone>, Absence>>,
+    /// Why the latest text of a zone was not taken.
+    mistakes: BTreeMap<Name, String>,
 }
 
 /// Why a zone that should be served is not.
@@ -44,6 +46,16 @@ impl Zones {
             let own = self.by_apex.entry(apex.clone());
             own.or_insert_with(|| zone.clone());
         }
+    }
+
+    /// Notes why the latest text of a zone was not taken.
+    pub fn note_mistake(&mut self, apex: Name, mistake: String) {
+        self.mistakes.insert(apex, mistake);
+    }
+
+    /// Why the latest text of a zone was not taken.
+    pub fn mistake(&self, apex: &Name) -> Option<&str> {
+        self.mistakes.get(apex).map(String::as_str)
     }
 
     /// Serves an apex no more.

@@ -177,6 +177,12 @@ impl Health {
                 "Run portolan check.".into(),
             ));
         }
+        for name in &self.expired_certificates {
+            let title = format!("The certificate of {name} has expired.");
+            let text = "Clients that verify it get no encrypted answers.".into();
+            let remedy = "Renew it; it is read at once.".into();
+            problems.push(warning("certificate_expired", title, text, remedy));
+        }
         for name in &self.name_clashes {
             let title = format!("Two hosts are called {name}.");
             let text = "Both work, but cannot be told apart.".into();
@@ -220,6 +226,17 @@ impl Health {
         let warning =
             |code, title, text, remedy| Problem::new(code, "warning", title, text, remedy);
         let mut problems = Vec::new();
+        let mut served = self
+            .zones
+            .iter()
+            .filter(|zone| zone.state.fault().is_none());
+        if let Some((apex, mistake)) = served.find_map(|it| Some((&it.apex, it.mistake.as_ref()?)))
+        {
+            let title = format!("The last change of the zone {apex} is not in effect.");
+            let text = "What was read before is still answered.".into();
+            let remedy = format!("Mend its file: {mistake}");
+            problems.push(warning("bad_zone_file", title, text, remedy));
+        }
         if let [file, others @ ..] = &self.bad_files[..] {
             let title = match others.len() {
                 0 => format!("{} cannot be read.", file_name(file)),

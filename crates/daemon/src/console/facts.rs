@@ -202,11 +202,14 @@ impl Gathering<'_> {
                 && held.row.hidden.is_none()
                 && self.is_asked_for(&held.row)
         });
+        let is_translated = self.trace.asked_type != self.inquiry.qtype;
         let is_answered = |held: &&Held| {
             let (_, value) = shown(&held.row.rdata);
             let mut own = answers.iter().filter(|it| it.owner == answers[0].owner);
             held.reason.is_none()
-                && own.any(|it| it.value.trim_end_matches('.') == value.trim_end_matches('.'))
+                && own.any(|it| {
+                    is_translated || it.value.trim_end_matches('.') == value.trim_end_matches('.')
+                })
         };
         let heard: Vec<&Held> = rows.clone().filter(is_answered).collect();
         let mut hidden = rows.filter(|held| held.reason.is_some());
@@ -283,7 +286,7 @@ impl Gathering<'_> {
     /// Whether a row is of the type asked for, or an alias.
     fn is_asked_for(&self, row: &Explanation) -> bool {
         let (rtype, _) = shown(&row.rdata);
-        let qtype = self.inquiry.qtype;
+        let qtype = self.trace.asked_type;
         rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
     }
 
@@ -370,6 +373,7 @@ impl Gathering<'_> {
             Reason::Unhealthy => Suspicion::Unhealthy,
             Reason::NoAddress => Suspicion::NoAddress,
             Reason::RuleNotRead => Suspicion::RuleNotRead { written: docker()? },
+            Reason::NotSelected => Suspicion::NotSelected { written: docker()? },
             Reason::BadName(text) => Suspicion::BadName { text: text.clone() },
             Reason::WrongLabel(label, right) if label.starts_with("external-dns.io/hostname") => {
                 Suspicion::OnlyPublished {

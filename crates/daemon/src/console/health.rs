@@ -37,14 +37,24 @@ impl Console {
             .iter()
             .find_map(|block| layout.docker_away(block));
         let readiness = shared.readiness.status();
-        let [bad_lines, bad_routers, bad_labels, entries, octets, memory] = &self.series(&[
+        let [
+            bad_lines,
+            bad_routers,
+            bad_labels,
+            entries,
+            octets,
+            memory,
+            expiry,
+        ] = &self.series(&[
             BAD_LINES,
             BAD_ROUTERS,
             "portolan_docker_mislabeled_containers",
             "coredns_cache_entries",
             "portolan_cache_size_bytes",
             "process_resident_memory_bytes",
+            "portolan_tls_certificate_expiry_seconds",
         ]);
+        let expired = expiry.iter().filter(|(_, seconds)| *seconds == 0);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let bad_lines = bad_lines.iter().filter(|(_, lines)| *lines > 0);
         let health = Health {
@@ -73,7 +83,8 @@ impl Console {
                 .map(ToString::to_string)
                 .collect(),
             bad_labels: sum(bad_labels),
-            has_docker,
+            label: layout.label(),
+            expired_certificates: expired.map(|(name, _)| name.clone()).collect(),
             zones: zones::all(&layout),
             publishing: shared.publishers.summaries(),
             members_away: self.absent(&members),

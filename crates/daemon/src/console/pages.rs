@@ -32,6 +32,7 @@ impl Console {
         let host = &status.host;
         let turnover = self.0.builder.turnover().last_of(PORTS, is_host);
         let mut home = Home {
+            label: self.0.at_work.load().label(),
             samples: self.0.traffic.samples(),
             places: self.places(&census, host),
             upstreams: upstreams.iter().map(line).collect(),

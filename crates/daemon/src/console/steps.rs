@@ -2,6 +2,7 @@
 
 use portolan_console::{Row, Step};
 use portolan_forward::UpstreamState;
+use portolan_proto::Rtype;
 use portolan_server::{Trace, Word};
 use portolan_table::LayerId;
 
@@ -46,6 +47,17 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
                 stanza += 1;
                 forward(trace, stanza - 1, is_over)
             }
+            "dns64" if gathered.facts.rtype == "AAAA" && trace.asked_type == Rtype::A => {
+                ("passes", "asks for A, and translates".to_owned())
+            }
+            // All lines of such a directive are asked as one.
+            _ if let Some(step) = steps.last_mut().filter(|step| step.step == *name) => {
+                step.written = step
+                    .written
+                    .take()
+                    .map(|first| format!("{first}, {written}"));
+                continue;
+            }
             _ => match heard(trace, name) {
                 Some(said) => said,
                 None if *name == trace.plugin => ("answers", String::new()),
@@ -76,7 +88,8 @@ fn not_reached() -> Said {
 
 /// What a guard or a stage has said that answers by itself.
 fn heard(trace: &Trace, name: &str) -> Option<Said> {
-    let note = trace.notes.iter().find(|note| note.plugin == name)?;
+    let notes = trace.notes.iter().filter(|note| note.plugin == name);
+    let note = notes.min_by_key(|note| note.word == Word::Passes)?;
     if name == "whoami" {
         return Some(("answers", "takes all that comes so far".to_owned()));
     }

@@ -38,7 +38,7 @@ pub(super) fn sources(layout: &Layout) -> Vec<SourceItem> {
             state: if problem.is_some() { "away" } else { "read" }.to_owned(),
             names: names.count(),
             since: None,
-            problem: problem.map(str::to_owned),
+            problem: problem.map(str::to_owned).or_else(|| zone.mistake.clone()),
         }
     });
     let mut items: Vec<SourceItem> = items.collect();
@@ -85,5 +85,6 @@ fn facts(block: &BlockAtWork, zone: &ZoneAtWork, name: &Name) -> ZoneFacts {
         },
         state: state_at(zone, name),
         records: zone.content.as_ref().map_or(0, |it| it.record_count()),
+        mistake: zone.mistake.clone(),
     }
 }

@@ -52,6 +52,13 @@ pub(super) fn almost(name: &Name, observed: &Observed, config: &Config) -> Optio
             return Some(Reason::BadName(labels::shown(word)));
         }
     }
+    let of_all = labels::Wanted {
+        only: &[],
+        ..config.wanted()
+    };
+    if !config.only.is_empty() && labels::read(observed.facts(), of_all).names.contains(name) {
+        return Some(Reason::NotSelected);
+    }
     if !config.traefik_labels {
         let mut rules = rules::rules(labels).into_iter();
         let is_in = |(_, rule): (&str, &str)| {

@@ -226,6 +226,9 @@ impl ZoneTask {
             }
         }
         for (apex, zone) in &self.zones {
+            if let Some(mistake) = &zone.told {
+                zones.note_mistake(apex.clone(), mistake.to_string());
+            }
             let served = zone.served.as_ref();
             let served = served.map(|served| Arc::clone(&served.zone));
             zones.insert(apex.clone(), served.ok_or(Absence::NotReady));

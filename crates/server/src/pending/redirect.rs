@@ -30,6 +30,11 @@ impl Pending {
         aliases::may_redirect(self.reverts())
     }
 
+    /// Whether this answer has to be changed.
+    pub(crate) fn redirects(&self, answer: &Answer) -> bool {
+        aliases::redirected(self.reverts(), &answer.message).is_some()
+    }
+
     /// The answer, with what the name has that its alias points to now. `None` if others
     /// had to be asked for that: then the response is written.
     pub(super) async fn redirect(

@@ -107,9 +107,7 @@ impl Pending {
             }
             result => result,
         };
-        if self.leads_on
-            && let Some(next) = self.lead_on(shared, &result, out)
-        {
+        if let Some(next) = self.lead_on(shared, &result, out) {
             if let Some(next) = next {
                 next.finish_inside(shared, out).await;
             }
@@ -121,12 +119,15 @@ impl Pending {
 
     /// Asks what a finisher wants to know after what upstreams have said, as
     /// [`pipeline::after`] has it.
-    fn lead_on(
+    pub(crate) fn lead_on(
         &self,
         shared: &Shared,
         result: &Result<Answer, Failure>,
         out: &mut Vec<u8>,
     ) -> Option<Option<Box<Self>>> {
+        if !self.leads_on {
+            return None;
+        }
         let (block, message) = self.origin();
         let received = Received {
             message,

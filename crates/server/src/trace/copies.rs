@@ -7,6 +7,7 @@ use std::sync::PoisonError;
 
 use portolan_forward::Resolver;
 use portolan_proto::Name;
+use portolan_proto::Rtype;
 
 use crate::Block;
 use crate::BlockParts;
@@ -14,7 +15,6 @@ use crate::Guard;
 use crate::Hooks;
 use crate::RefusedClients;
 use crate::Request;
-use crate::Rewritten;
 use crate::Routing;
 use crate::Said;
 use crate::Stage;
@@ -55,7 +55,12 @@ pub enum Word {
 
 /// What was said so far. Clones are the same.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Notes(Arc<Mutex<Vec<Note>>>);
+pub(super) struct Notes {
+    /// What guards and stages have said.
+    said: Arc<Mutex<Vec<Note>>>,
+    /// The question that the guards have passed on to the stages.
+    asked: Arc<Mutex<Option<(Name, Rtype)>>>,
+}
 
 /// A guard or a stage that tells what it says.
 struct Telling<T: ?Sized> {
@@ -102,16 +107,22 @@ fn copy(block: &Block, notes: &Notes) -> Block {
         let guard = guard.uncounted().unwrap_or_else(|| Arc::clone(guard));
         Arc::new(notes.heard(guard)) as Arc<_>
     });
+    let mut guards: Vec<Arc<dyn Guard>> = guards.collect();
+    if !guards.is_empty() || !block.finishers().is_empty() {
+        guards.push(Arc::new(notes.clone()));
+    }
+    let finishers = block.finishers().iter();
+    let finishers = finishers.map(|it| it.uncounted().unwrap_or_else(|| Arc::clone(it)));
     Block::new(BlockParts {
         view: block.view().clone(),
         patience: block.patience(),
-        guards: guards.collect(),
+        guards,
         first: stages(block.first()),
         local: block.local().to_vec(),
         zones: stages(block.zones()),
         resolver: block.resolver().map(Resolver::without_cache),
         last: stages(block.last()),
-        finishers: block.finishers().to_vec(),
+        finishers: finishers.collect(),
         // Nothing is signed, no zone is handed over, and none is fetched.
         tsig: None,
         transfers: None,
@@ -128,24 +139,20 @@ fn copy(block: &Block, notes: &Notes) -> Block {
     })
 }
 
-// === impl Note ===
-
-impl Note {
-    /// The name that a guard has put in place of another one.
-    pub(super) fn in_place(&self) -> Option<&Name> {
-        match &self.word {
-            Word::Rewrites(name) => Some(name),
-            _ => None,
-        }
-    }
-}
-
 // === impl Notes ===
 
 impl Notes {
     /// What was said.
     pub(super) fn take(&self) -> Vec<Note> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.said.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The question that the stages were asked, where a directive may have changed it.
+    pub(super) fn asked(&self) -> Option<(Name, Rtype)> {
+        self.asked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// A guard or a stage that tells what it says.
@@ -156,8 +163,26 @@ impl Notes {
 
     /// Notes what was said.
     fn add(&self, plugin: &'static str, word: Word) {
-        let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut notes = self.said.lock().unwrap_or_else(PoisonError::into_inner);
         notes.push(Note { plugin, word });
+    }
+}
+
+/// As the last guard, the notes see each question that reaches the stages.
+impl Guard for Notes {
+    fn plugin(&self) -> &'static str {
+        "explain"
+    }
+
+    fn judge(&self, request: &Request<'_>) -> Verdict {
+        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        // Another name is the target of an alias; another type is a finisher's follow-up.
+        if let Some(name) = name_of(request.query.question)
+            && asked.as_ref().is_none_or(|(first, _)| *first == name)
+        {
+            *asked = Some((name, request.query.qtype));
+        }
+        Verdict::Pass
     }
 }
 
@@ -179,7 +204,9 @@ impl Guard for Telling<dyn Guard> {
         let word = match &verdict {
             Verdict::Pass => Word::Passes,
             Verdict::Drop | Verdict::Deny { .. } | Verdict::Fail(_) => Word::Decides,
-            Verdict::Ask(rewritten) => name_of(rewritten).map_or(Word::Passes, Word::Rewrites),
+            Verdict::Ask(rewritten) => {
+                name_of(&rewritten.question).map_or(Word::Passes, Word::Rewrites)
+            }
         };
         self.notes.add(self.plugin(), word);
         verdict
@@ -220,9 +247,9 @@ impl Stage for Telling<dyn Stage> {
     }
 }
 
-/// The name in the question that a guard has put in place of another one.
-fn name_of(rewritten: &Rewritten) -> Option<Name> {
+/// The name in a question.
+fn name_of(question: &[u8]) -> Option<Name> {
     // Type and class follow the name.
-    let (name, _) = rewritten.question.split_last_chunk::<4>()?;
+    let (name, _) = question.split_last_chunk::<4>()?;
     Name::from_wire(name).ok()
 }

@@ -1,0 +1,50 @@
+//! Explanations where directives change the question, or choose among containers.
+
+use anyhow::ensure;
+
+use super::house::Engine;
+use super::lists::told;
+use crate::observe::explain::await_told;
+
+#[test]
+fn a_translated_address_is_told_with_its_owner_and_not_counted() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("web", "app.example.org");
+    let lines = "dns64 {\nallow_ipv4\n}\nprometheus 127.0.0.1:@metrics";
+    let site = engine.serve(lines, &[])?;
+    let question = "name=app.example.org&type=AAAA";
+    let expected = "app.example.org is 64:ff9b::c000:20a. Container web on this host says so.";
+    await_told(site.ports.health, question, "known", expected)?;
+    let steps = &told(&site, &format!("explain?{question}"))?["steps"];
+    ensure!(steps.to_string().contains("translates"), "{steps}");
+    ensure!(site.metric("coredns_dns64_requests_translated_total")? == 0.0);
+    Ok(())
+}
+
+#[test]
+fn all_lines_of_rewrite_are_one_step() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let lines = "rewrite name a.test b.test\nrewrite name c.test d.test";
+    let site = engine.serve(lines, &[])?;
+    let steps = &told(&site, "explain?name=c.test")?["steps"];
+    ensure!(steps[0]["text"] == "asks for d.test.", "{steps}");
+    ensure!(steps[0]["written"] == "Corefile:10, Corefile:11", "{steps}");
+    ensure!(steps[1]["step"] == "docker-cluster", "{steps}");
+    Ok(())
+}
+
+#[test]
+fn a_container_that_only_leaves_out_is_a_cause() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run_with("db", &[("tier", "data")]);
+    let site = engine.serve_with("names {container}.example.org\nonly tier=web", "", &[])?;
+    await_told(
+        site.ports.health,
+        "name=db.example.org",
+        "not_selected",
+        "Nobody here knows db.example.org. Container db would have it, and matches no selector \
+         of only. Clients get no answer. -> Give it a label that only of docker-cluster \
+         (Corefile:4) selects.",
+    )?;
+    Ok(())
+}
