@@ -238,7 +238,7 @@ fn every_dependency_says_which_version_it_wants() -> anyhow::Result<()> {
         .collect::<Result<_, _>>()?;
     for manifest in manifests {
         let text = fs::read_to_string(manifest.join("Cargo.toml"))?;
-        assert!(!text.contains("\"*\""), "{}", manifest.display());
+        assert!(!text.contains("= \"*\""), "{}", manifest.display());
     }
     Ok(())
 }

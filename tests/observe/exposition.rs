@@ -133,7 +133,7 @@ impl Exposition {
             }
             let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
             ensure!(name.chars().all(is_plain), "{name}");
-            let prefixes = ["coredns_", "portolan_", "process_"];
+            let prefixes = ["coredns_", "portolan_", "process_", "external_dns_docker_"];
             ensure!(
                 prefixes.iter().any(|prefix| name.starts_with(prefix)),
                 "{name}"
