@@ -42,9 +42,9 @@ fn a_container_that_only_leaves_out_is_a_cause() -> anyhow::Result<()> {
         site.ports.health,
         "name=db.example.org",
         "not_selected",
-        "Nobody here knows db.example.org. Container db would have it, and matches no selector \
-         of only. Clients get no answer. -> Give it a label that only of docker-cluster \
-         (Corefile:4) selects.",
+        "Nobody here knows db.example.org. Container db would have it, and \"only\" leaves it \
+         out. Clients get no answer. -> Change its label tier, or \"only\" in docker-cluster \
+         (Corefile:4).",
     )?;
     Ok(())
 }

@@ -195,8 +195,8 @@ fn a_change_of_a_zone_file_that_is_not_taken_is_a_problem() -> anyhow::Result<()
     fs::write(&file, format!("{ZONE}new A 192.0.2\n"))?;
     let title = "The last change of the zone example.org is not in effect.";
     await_problem(&site, "bad_zone_file", Some(title))?;
-    let near = &told(&site, "explain?name=new.example.org")?["near"];
-    ensure!(near[0]["remedy"].to_string().contains("db:8:"), "{near}");
+    let remedy = &told(&site, "explain?name=new.example.org")?["remedy"];
+    ensure!(remedy.to_string().contains("db:8:"), "{remedy}");
     fs::write(&file, ZONE)?;
     await_problem(&site, "bad_zone_file", None)
 }

@@ -168,6 +168,8 @@ pub enum Suspicion {
     NotSelected {
         /// Where `docker-cluster` is written.
         written: String,
+        /// The labels that `only` looks at.
+        labels: Vec<String>,
     },
     /// The line cannot be read.
     BadLine {

@@ -322,13 +322,16 @@ impl Facts {
                 format!("{has} it in a rule for Traefik, and rules are not read."),
                 format!("Add traefik_labels to docker-cluster ({written})."),
             ),
-            Suspicion::NotSelected { written } => (
+            Suspicion::NotSelected { written, labels } => (
                 "not_selected",
                 format!(
-                    "{} would have it, and matches no selector of only.",
+                    "{} would have it, and \"only\" leaves it out.",
                     capital(&who)
                 ),
-                format!("Give it a label that only of docker-cluster ({written}) selects."),
+                format!(
+                    "Change its label {}, or \"only\" in docker-cluster ({written}).",
+                    labels.join(" or ")
+                ),
             ),
             Suspicion::BadLine { fault } => (
                 "bad_line",
@@ -373,13 +376,6 @@ impl Facts {
             }
         }
         near.truncate(MAX_NEAR);
-        if let Some(mistake) = self.zone.as_ref().and_then(|zone| zone.mistake.as_ref()) {
-            near.push(Near {
-                cause: "bad_zone_file".to_owned(),
-                text: "The last change of the zone's file is not in effect.".to_owned(),
-                remedy: Some(format!("Mend it: {mistake}")),
-            });
-        }
         if self.known == Known::Nothing && !matches!(cause, "zone" | "hidden_by_zone") {
             // The first slip is the cause, if that is a slip.
             let is_cause = |(_, is_slip): &&(String, bool)| cause == "misspelled" && *is_slip;

@@ -111,7 +111,7 @@ pub(crate) enum Command {
     },
     /// Tell why a name answers what it answers: exit code 5 if the client gets no records
     Explain(ExplainArgs),
-    /// List the records that are known here, and who says so: exit code 5 if there are none
+    /// List the records of all sources but zone files, and who says so: exit code 5 if there are none
     Records(RecordsArgs),
     /// List the upstreams, and how they answer: exit code 4 if one is down
     Upstreams {

@@ -71,8 +71,8 @@ pub enum Reason {
     BadName(String),
     /// It has the name in a rule for Traefik, and rules are not read.
     RuleNotRead,
-    /// It would have the name if `only` selected it.
-    NotSelected,
+    /// It would have the name if `only`, which looks at these labels, selected it.
+    NotSelected(Vec<String>),
     /// It has the name, and there is no address for it.
     NoAddress,
 }

@@ -41,13 +41,16 @@ impl Facts {
         if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
             let text = format!("{subject} does not have it. {effect}");
             let denied = Finding::new("not_in_zone", self.answer_title(), text);
+            if self.suspects.is_empty() && zone.mistake.is_some() {
+                return Some(denied.despite_file(zone));
+            }
             return self.almost_known().or(Some(denied));
         }
         let text = match self.aliases.is_empty() {
             true => format!("{subject} says so."),
             false => format!("{subject} says so. {effect}"),
         };
-        Some(Finding::new("zone", self.zone_title(zone), text))
+        Some(Finding::new("zone", self.zone_title(zone), text).despite_file(zone))
     }
 
     /// Why a zone does not take what somebody says.
@@ -89,5 +92,18 @@ impl Facts {
             Some(alias) => format!("{} is an alias of {alias}.", self.name),
             None => self.answer_title(),
         }
+    }
+}
+
+// === impl Finding ===
+
+impl Finding {
+    /// Adds that the file of the zone may say something else, if it has a mistake.
+    fn despite_file(mut self, zone: &ZoneFacts) -> Self {
+        let Some(mistake) = &zone.mistake else {
+            return self;
+        };
+        self.text += " The last change of its file is not in effect.";
+        self.or(format!("Mend {mistake}"))
     }
 }

@@ -373,7 +373,10 @@ impl Gathering<'_> {
             Reason::Unhealthy => Suspicion::Unhealthy,
             Reason::NoAddress => Suspicion::NoAddress,
             Reason::RuleNotRead => Suspicion::RuleNotRead { written: docker()? },
-            Reason::NotSelected => Suspicion::NotSelected { written: docker()? },
+            Reason::NotSelected(labels) => Suspicion::NotSelected {
+                written: docker()?,
+                labels: labels.clone(),
+            },
             Reason::BadName(text) => Suspicion::BadName { text: text.clone() },
             Reason::WrongLabel(label, right) if label.starts_with("external-dns.io/hostname") => {
                 Suspicion::OnlyPublished {

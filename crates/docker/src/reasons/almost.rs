@@ -57,7 +57,11 @@ pub(super) fn almost(name: &Name, observed: &Observed, config: &Config) -> Optio
         ..config.wanted()
     };
     if !config.only.is_empty() && labels::read(observed.facts(), of_all).names.contains(name) {
-        return Some(Reason::NotSelected);
+        let keys = config.only.iter().flat_map(|selector| selector.keys());
+        let mut keys: Vec<String> = keys.map(str::to_owned).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        return Some(Reason::NotSelected(keys));
     }
     if !config.traefik_labels {
         let mut rules = rules::rules(labels).into_iter();
