@@ -155,6 +155,21 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_record_of_a_rival_does_not_become_ours_while_a_member_is_missed() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control(AT, "set rival n1.example.org A 203.0.113.1")?;
+    let mut cluster = on_loopback(2)?;
+    prepare(&mut cluster, &mock.directive(AT, ""));
+    cluster.node_mut(0).start()?;
+    await_line(cluster.node(0), &["preflight check passed"])?;
+    ensure!(mock.values(AT, "n1")? == "A 203.0.113.1");
+    ensure!(mock.values(AT, "_portolan-a.n1")?.is_empty());
+    Ok(())
+}
+
 /// Gives each node a directive, a name of its own, and one of all.
 fn prepare(cluster: &mut Cluster, directive: &str) {
     for (n, node) in (1..).zip(cluster.nodes_mut()) {

@@ -221,7 +221,7 @@ fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Re
     mock.control("cloudflare-full", "set quota 200")?;
     for (account, lines, records, requests) in [
         ("cloudflare", "", 500, 5),
-        ("cloudflare-txt", "ownership txt", 1000, 7),
+        ("cloudflare-txt", "ownership txt", 1000, 8),
         ("cloudflare-full", "", 200, 11),
     ] {
         let containers = (0..500).map(|n| app(&format!("n{n}"), "198.51.100.1"));
@@ -344,7 +344,7 @@ fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Resul
             Publisher::with(&format!("debug\n{directive}"), [app("app", "198.51.100.1")])?;
         // The mock repeats the token in its answer.
         let told = eventually(|| {
-            let (_, told) = get(publisher.site.ports.health, "/publish")?;
+            let (_, told) = get(publisher.site.ports.health, "/api/v1/publish")?;
             ensure!(told.contains("does not accept the token"), "{told}");
             Ok(told)
         })?;

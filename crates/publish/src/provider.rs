@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_feed::Wanted;
 use portolan_proto::Name;
 
 use crate::failure::Failure;
@@ -44,8 +45,8 @@ pub trait Provider: Send + 'static {
         is_known: bool,
     ) -> impl Future<Output = Applied> + Send;
 
-    /// Another member may have written as our owner: values that we did not send can be ours.
-    fn expect_others(&mut self) {}
+    /// Another member may write what is wanted as our owner: those values can be ours too.
+    fn expect_others(&mut self, _wanted: &Wanted) {}
 
     /// Lets go of what a cycle needed.
     fn rest(&mut self);

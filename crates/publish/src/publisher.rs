@@ -165,6 +165,9 @@ impl<P: Provider> Publisher<P> {
         self.await_sources(complete).await;
         loop {
             self.offer();
+            if self.seat.is_some() {
+                self.provider.expect_others(&self.all_wanted());
+            }
             let due = self
                 .all()
                 .filter(|zone| self.attends(zone))
@@ -237,8 +240,7 @@ impl<P: Provider> Publisher<P> {
     async fn cycle(&mut self, zone: &mut ZoneState, is_first: bool) {
         let begin = Instant::now();
         zone.schedule.begin();
-        let mut wanted = self.wanted.borrow().clone();
-        wanted.extend(self.others.wanted.iter().flat_map(|it| Wanted::clone(it)));
+        let wanted = self.all_wanted();
         let wishes = self.wishes(&wanted, &zone.apex, is_first);
         let result = self.reconcile(zone, &wishes).await;
         self.provider.rest();
@@ -287,6 +289,13 @@ impl<P: Provider> Publisher<P> {
         self.reports.put(place, Arc::clone(&zone.report));
     }
 
+    /// What is wanted here and at the other members.
+    fn all_wanted(&self) -> Wanted {
+        let mut wanted = self.wanted.borrow().clone();
+        wanted.extend(self.others.wanted.iter().flat_map(|it| Wanted::clone(it)));
+        wanted
+    }
+
     /// The wishes that are for a zone: the one that is closest. Those for none are told of
     /// with the first.
     fn wishes<'w>(&self, wanted: &'w Wanted, apex: &Name, is_first: bool) -> Vec<&'w Wish> {
@@ -316,9 +325,6 @@ impl<P: Provider> Publisher<P> {
     ) -> Result<Cycle, Failure> {
         let mut cycle = Cycle::default();
         for _ in 0..ROUNDS {
-            if self.others.doubt.is_some() {
-                self.provider.expect_others();
-            }
             let names = wishes.iter().map(|wish| &wish.name);
             let names = names.filter(|name| name.is_within(&zone.apex));
             let questions = questions(names.chain(&zone.ours), &self.config.settings);

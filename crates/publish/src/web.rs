@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portolan_feed::Wanted;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
@@ -295,13 +296,28 @@ impl Provider for Web {
 
     async fn apply(&mut self, zone: &Name, changes: &[Change], _: bool) -> Applied {
         let mut outcomes = Vec::new();
-        let failure = self.change(zone, changes, &mut outcomes).await.err();
+        let mut failure = self.change(zone, changes, &mut outcomes).await.err();
+        let is_unproven = self.settings.ownership == Ownership::Txt
+            && self.sent.get(zone).is_some_and(|sent| !sent.is_empty());
+        if failure.is_none() && is_unproven {
+            // The next cycle may be another process's, which would believe a wrong mark.
+            failure = self.list(zone, &Questions::default()).await.err();
+        }
         Applied { outcomes, failure }
     }
 
-    fn expect_others(&mut self) {
-        if self.settings.ownership == Ownership::Txt {
-            self.sent.clear();
+    fn expect_others(&mut self, wanted: &Wanted) {
+        if self.settings.ownership != Ownership::Txt {
+            return;
+        }
+        for sent in self.sent.values_mut().filter(|sent| !sent.is_empty()) {
+            for wish in wanted.values().flat_map(|wishes| wishes.iter()) {
+                for value in &wish.data {
+                    if let Some(values) = sent.get_mut(&(wish.name.clone(), value.rtype())) {
+                        values.insert(value.clone());
+                    }
+                }
+            }
         }
     }
 

@@ -92,7 +92,6 @@ impl<P: Provider> Publisher<P> {
     pub(super) fn hear(&mut self, others: Others) {
         let (before, now) = (self.turn().cloned(), Instant::now());
         self.others = others;
-        self.provider.expect_others();
         for zone in &mut self.zones {
             zone.schedule.changed(now);
         }
