@@ -137,13 +137,14 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
     let Some(mock) = Mock::start()? else {
         return Ok(());
     };
-    for account in ["cloudflare", "gandi"] {
+    for account in PROVIDERS {
         let containers = ["app", "refused", "z"].map(|name| app(name, "198.51.100.1"));
         let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
         publisher.await_line(&["refused.example.org", "this name is not allowed"])?;
         ensure!(mock.values(account, "z")? == "A 198.51.100.1");
         let before = mock.control(account, "zone")?;
         ensure!(!before.contains("refused"), "{before}");
+        ensure!(publisher.site.count("reconciliation failed") == 0);
         let engine = publisher.engine.control();
         engine.run(container("next", "app.example.org", "refused.example.net"));
         engine.destroy("app");

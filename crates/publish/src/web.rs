@@ -48,6 +48,7 @@ pub use webhook::Webhook;
 use listing::Key;
 use listing::Record;
 use listing::Records;
+use step::Progress;
 use step::Step;
 
 /// A provider that speaks HTTP.
@@ -116,8 +117,58 @@ impl Web {
             _ if steps.is_empty() => Ok(Outcome::Done),
             Api::Cloudflare(api) => api.write(client, zone, steps, &self.settings).await,
             Api::Gandi(api) => api.write(client, zone, steps).await,
-            Api::Webhook(api) => api.write(client, steps, &self.settings.owner).await,
+            Api::Webhook(api) => api.write(client, steps, &self.settings.owner, true).await,
         }
+    }
+
+    /// Makes the steps of a batch. A webhook that refuses them may have made some, so the zone
+    /// is listed again, and further attempts go by that `later` listing. A name that is refused
+    /// when it `is_alone` gets back what it had.
+    async fn attempt(
+        &mut self,
+        zone: &Name,
+        steps: &[Step],
+        is_alone: bool,
+        later: &mut Option<Records>,
+    ) -> Result<Outcome, Failure> {
+        let outcome = match later {
+            None => self.write(zone, steps).await?,
+            Some(records) => {
+                if steps
+                    .iter()
+                    .any(|it| it.progress(records) == Progress::Overtaken)
+                {
+                    return Ok(Outcome::Outdated);
+                }
+                let left = steps
+                    .iter()
+                    .filter(|it| it.progress(records) != Progress::Made);
+                let left: Vec<Step> = left.map(|it| it.rebased(records)).collect();
+                self.write(zone, &left).await?
+            }
+        };
+        if outcome == Outcome::Done || !matches!(self.api, Api::Webhook(_)) {
+            return Ok(outcome);
+        }
+        let records = later.insert(self.read(zone).await?);
+        let is_made = steps
+            .iter()
+            .all(|it| it.progress(records) == Progress::Made);
+        if let Api::Webhook(api) = &self.api
+            && is_alone
+            && !is_made
+        {
+            let begun = steps
+                .iter()
+                .rev()
+                .filter(|it| matches!(it.progress(records), Progress::Half | Progress::Made));
+            let back: Vec<Step> = begun.map(|it| it.undone().rebased(records)).collect();
+            if !back.is_empty() {
+                api.write(&mut self.client, &back, &self.settings.owner, false)
+                    .await?;
+            }
+        }
+        Ok(outcome)
     }
 
     /// Takes back the marks of new records that have turned out to be somebody else's.
@@ -192,7 +243,7 @@ impl Web {
         };
         let mut waiting = step::batches(&all, most);
         waiting.reverse();
-        let mut full = None;
+        let (mut full, mut later) = (None, None);
         while let Some(batch) = waiting.pop() {
             let is_new = batch.iter().any(|(change, _)| change.op() == Op::Create);
             let steps: Vec<Step> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
@@ -202,7 +253,8 @@ impl Web {
                     for (change, _) in batch {
                         self.note(zone, change);
                     }
-                    self.write(zone, &steps).await?
+                    self.attempt(zone, &steps, batch.len() == 1, &mut later)
+                        .await?
                 }
             };
             if outcome == Outcome::Done {

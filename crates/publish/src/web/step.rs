@@ -1,11 +1,14 @@
 //! Changes as writes of single RRsets, in an order that may be cut off anywhere.
 
+use std::collections::BTreeSet;
+
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
 use super::listing::Key;
 use super::listing::Record;
 use super::listing::Records;
+use super::listing::data;
 use super::listing::unquoted;
 use crate::mark;
 use crate::plan::Change;
@@ -28,6 +31,19 @@ pub(super) struct Step {
     pub(super) is_proxied: bool,
     /// The name that it is the mark of.
     pub(super) marked: Option<Name>,
+}
+
+/// How far a step has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The RRset has the values that were listed.
+    Untouched,
+    /// The old values are gone, and the new ones have not come.
+    Half,
+    /// It is made.
+    Made,
+    /// Somebody else has written the RRset.
+    Overtaken,
 }
 
 // === impl Step ===
@@ -98,6 +114,59 @@ impl Step {
             ttl: set.ttl,
             is_proxied: set.is_proxied,
             ..self
+        }
+    }
+
+    /// How far it has come in a zone that has these records.
+    pub(super) fn progress(&self, records: &Records) -> Progress {
+        let found = records.get(&self.key).map_or(&[][..], Vec::as_slice);
+        let texts = |records: &[Record]| -> BTreeSet<String> {
+            records
+                .iter()
+                .flat_map(|it| &it.values)
+                .map(|it| unquoted(it))
+                .collect()
+        };
+        let is_found = |records: &[Record]| match self.key.1 {
+            Rtype::TXT => texts(records) == texts(found),
+            rtype => {
+                texts(records).is_empty() == found.is_empty()
+                    && data(rtype, records) == data(rtype, found)
+            }
+        };
+        let after = Record {
+            values: self.values.clone(),
+            ..Record::default()
+        };
+        if is_found(&self.before) {
+            Progress::Untouched
+        } else if is_found(&[after]) {
+            Progress::Made
+        } else if found.is_empty() {
+            Progress::Half
+        } else {
+            Progress::Overtaken
+        }
+    }
+
+    /// The same step from what a later listing has.
+    pub(super) fn rebased(&self, records: &Records) -> Self {
+        Self {
+            before: records.get(&self.key).cloned().unwrap_or_default(),
+            ..self.clone()
+        }
+    }
+
+    /// Writes what was listed.
+    pub(super) fn undone(&self) -> Self {
+        Self {
+            values: self
+                .before
+                .iter()
+                .flat_map(|it| it.values.clone())
+                .collect(),
+            ttl: self.before.first().map_or(0, |record| record.ttl),
+            ..self.clone()
         }
     }
 

@@ -155,12 +155,13 @@ impl Webhook {
         Ok(())
     }
 
-    /// Makes steps, or some of them.
+    /// Makes steps, or some of them. What `is_planned` is sent as it was adjusted.
     pub(super) async fn write(
         &self,
         client: &mut Client,
         steps: &[Step],
         owner: &str,
+        is_planned: bool,
     ) -> Result<Outcome, Failure> {
         let mut lists: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
         let mut add = |list, endpoint| lists.entry(list).or_default().push(endpoint);
@@ -171,6 +172,7 @@ impl Webhook {
                 let mut new = self
                     .adjusted
                     .get(&step.key)
+                    .filter(|_| is_planned)
                     .and_then(whole)
                     .unwrap_or_else(|| endpoint(step));
                 new["labels"] = match &step.marked {
