@@ -61,6 +61,8 @@ class Account:
     def add(self, name, kind, value, ttl, **more):
         if name.startswith("refused.") or value.startswith("refused."):
             raise Refusal(400, 1004, "this name is not allowed")
+        if value.startswith("broken."):
+            raise Refusal(500, 1000, "out of order")
         for other in self.find(name):
             if (other["type"], other["content"]) == (kind, value):
                 raise Refusal(409, 81058, "the record exists")

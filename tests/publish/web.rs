@@ -429,6 +429,24 @@ fn an_alias_that_gives_way_to_addresses_is_told() -> anyhow::Result<()> {
     mock.await_values("webhook", "a", "A 10.0.0.1")
 }
 
+#[test]
+fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let publisher = Publisher::with(
+        &mock.directive("gandi", "backoff 1h 1h"),
+        [app("app", "198.51.100.1")],
+    )?;
+    publisher.await_line(&["preflight check passed"])?;
+    let engine = publisher.engine.control();
+    engine.run(container("next", "app.example.org", "broken.example.net"));
+    engine.destroy("app");
+    publisher.await_line(&["out of order"])?;
+    ensure!(mock.values("gandi", "app")? == "A 198.51.100.1");
+    Ok(())
+}
+
 /// A container that wants its own name below `example.org`.
 fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)

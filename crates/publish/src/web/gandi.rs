@@ -61,17 +61,19 @@ impl Gandi {
         steps: &[Step],
     ) -> Result<Outcome, Failure> {
         for (index, step) in steps.iter().enumerate() {
-            let outcome = self.set(client, apex, step, step.before.is_empty()).await?;
+            let outcome = self.set(client, apex, step, step.before.is_empty()).await;
+            if outcome.is_err() && step.key.1 != Rtype::TXT {
+                // The step may have been made, so marks stay. POST overwrites nothing.
+                for gone in steps.iter().take(index).filter(|it| it.values.is_empty()) {
+                    drop(self.set(client, apex, &gone.undone(), true).await);
+                }
+            }
+            let outcome = outcome?;
             if outcome == Outcome::Done {
                 continue;
             }
             for made in steps.iter().take(index).rev() {
-                let Record { values, ttl, .. } = made.before.first().cloned().unwrap_or_default();
-                let back = Step {
-                    values,
-                    ttl,
-                    ..made.clone()
-                };
+                let back = made.undone();
                 if self
                     .set(client, apex, &back, made.values.is_empty())
                     .await?
