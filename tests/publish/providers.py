@@ -139,7 +139,9 @@ class Cloudflare(Account):
         match method, path:
             case "GET", ["zones"]:
                 zone = dict(id=ZONE_ID, name=ZONE, status="active")
-                result = [zone] if query.get("name", ZONE) == ZONE else []
+                names = self.options.get("pending", "").split()
+                zones = [dict(id="f" * 32, name=it, status="pending") for it in names] + [zone]
+                result = [it for it in zones if query.get("name") in (None, it["name"])]
             case _, ["zones", other, *_] if other != ZONE_ID:
                 raise Refusal(404, 7003, "no such object")
             case "GET", ["zones", _, "dns_records"]:

@@ -447,6 +447,23 @@ fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result
     Ok(())
 }
 
+#[test]
+fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for (account, lines) in [("cloudflare", ""), ("cloudflare-2", "zone example.org")] {
+        mock.control(account, "set pending example.org app.example.org")?;
+        let publisher = Publisher::with(
+            &mock.directive(account, lines),
+            [app("app", "198.51.100.1")],
+        )?;
+        publisher.await_line(&["preflight check passed"])?;
+        ensure!(mock.values(account, "app")? == "A 198.51.100.1");
+    }
+    Ok(())
+}
+
 /// A container that wants its own name below `example.org`.
 fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)

@@ -134,7 +134,9 @@ impl Failure {
                 "check that the token has not expired, and let it read the zone and edit its \
                  records (Cloudflare: Zone:Read and DNS:Edit)"
             }
-            Self::UnknownZone(_) => "check 'zone', and which zones the token is for",
+            Self::UnknownZone(_) => {
+                "check 'zone', and which zones the token is for; name a zone that is pending"
+            }
             Self::NoApi(_) => "check the URL behind 'publish', with its port and path",
             Self::Limited(_) => "raise 'interval', or see what else uses this account",
             Self::Unlisted => "allow the transfer and leave out 'no_axfr', or delete them by hand",

@@ -57,12 +57,13 @@ impl Cloudflare {
         }
     }
 
-    /// All zones that the token shows.
+    /// The active zones that the token shows: another would take names from its parent.
     pub(super) async fn zones(&mut self, client: &mut Client) -> Result<BTreeSet<Name>, Failure> {
         self.found = client
             .pages("/zones?per_page=50", open, zone)
             .await?
             .into_iter()
+            .filter_map(|(is_active, zone)| is_active.then_some(zone))
             .collect();
         Ok(self.found.keys().cloned().collect())
     }
@@ -72,8 +73,9 @@ impl Cloudflare {
         if !self.given.contains_key(apex) && !self.found.contains_key(apex) {
             let path = format!("/zones?name={}&per_page=50", bare(apex));
             let zones = client.pages(&path, open, zone).await?;
-            self.found
-                .extend(zones.into_iter().find(|(name, _)| name == apex));
+            // Several accounts can have a zone, and one of them has it active.
+            let named = zones.into_iter().filter(|(_, (name, _))| name == apex);
+            self.found.extend(named.max().map(|(_, zone)| zone));
         }
         let id = self.given.get(apex).or_else(|| self.found.get(apex));
         let id = id.ok_or_else(|| Failure::UnknownZone(bare(apex)))?;
@@ -178,12 +180,16 @@ fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
     Ok((items.map(Value::take).unwrap_or_default(), total))
 }
 
-/// A zone and its id, which becomes a part of paths.
-fn zone(item: &Value) -> Option<(Name, String)> {
+/// Whether a zone is active; its name and its id, which becomes a part of paths.
+fn zone(item: &Value) -> Option<(bool, (Name, String))> {
     let id = item["id"]
         .as_str()
         .filter(|id| id.bytes().all(|it| it.is_ascii_alphanumeric()))?;
-    Some((listing::name(item["name"].as_str()?)?, id.to_owned()))
+    let is_active = item["status"].as_str().is_none_or(|it| it == "active");
+    Some((
+        is_active,
+        (listing::name(item["name"].as_str()?)?, id.to_owned()),
+    ))
 }
 
 /// A record.
