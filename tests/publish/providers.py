@@ -123,6 +123,8 @@ class Account:
             answer = *self.error(*refusal.args), {}
             if not isinstance(self, Webhook):
                 self.records = before
+        if wait := self.options.get("scarce"):
+            answer[2]["Ratelimit"] = f'"default";r=5;t={wait}'
         if self.is_lying:
             self.records = before
         self.damage += [name for name, was in self.guarded.items() if self.find(name) != was]

@@ -464,6 +464,26 @@ fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("cloudflare", "set scarce 3")?;
+    let lines = "zone_id example.org 0123456789abcdef0123456789abcdef";
+    let _publisher = Publisher::with(
+        &mock.directive("cloudflare", lines),
+        [app("app", "198.51.100.1")],
+    )?;
+    mock.await_values("cloudflare", "app", "A 198.51.100.1")?;
+    let requests = mock.control("cloudflare", "requests")?;
+    ensure!(
+        requests.lines().position(|it| it.starts_with("POST")) == Some(2),
+        "{requests}"
+    );
+    Ok(())
+}
+
 /// A container that wants its own name below `example.org`.
 fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)

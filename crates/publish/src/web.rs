@@ -250,6 +250,7 @@ impl Web {
             let outcome = match full.clone().filter(|_| is_new) {
                 Some(refusal) => refusal,
                 None => {
+                    self.client.may_write()?;
                     for (change, _) in batch {
                         self.note(zone, change);
                     }

@@ -40,6 +40,8 @@ pub struct Client {
     barred: Instant,
     /// Until when requests wait, because few are left.
     paused: Instant,
+    /// Whether the last write was put off for that.
+    has_yielded: bool,
 }
 
 /// Where an API is.
@@ -116,6 +118,18 @@ impl Client {
             media_type: "application/json",
             barred: now,
             paused: now,
+            has_yielded: false,
+        }
+    }
+
+    /// Ends the cycle before a write if few requests are left: after the pause its listing
+    /// would be old. The next write goes, or other programs could starve this one.
+    pub(super) fn may_write(&mut self) -> Result<(), Failure> {
+        let left = self.paused.saturating_duration_since(Instant::now());
+        self.has_yielded = !left.is_zero() && !self.has_yielded;
+        match self.has_yielded {
+            true => Err(Failure::Limited(left)),
+            false => Ok(()),
         }
     }
 
@@ -170,7 +184,9 @@ impl Client {
         if !left.is_zero() {
             return Err(Failure::Limited(left));
         }
-        tokio::time::sleep_until(self.paused).await;
+        if method == Method::GET {
+            tokio::time::sleep_until(self.paused).await;
+        }
         let address = self.address()?;
         let exchange = Box::pin(self.exchange(address, method, path, body));
         let answer = tokio::time::timeout(self.timeout, exchange).await;
