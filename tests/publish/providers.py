@@ -257,6 +257,8 @@ class Webhook(Account):
             case "GET", ["records"]:
                 answer = (self.page(listed, {})[0] if self.is_lying else listed) or None
             case "POST", ["adjustendpoints"] if "simple" in self.options:
+                if any(it["dnsName"].startswith("refused.") for it in body):
+                    raise Refusal(400, 0, "this name is not allowed")
                 plain = [it for it in body if not it["dnsName"].startswith("*")]
                 answer = [it | dict(targets=it["targets"][:1], recordTTL=0) for it in plain]
             case "POST", ["records"]:

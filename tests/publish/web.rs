@@ -484,6 +484,33 @@ fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()>
     Ok(())
 }
 
+#[test]
+fn a_provider_that_refuses_all_names_is_not_asked_for_each() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let lines = format!("backoff 1h 1h\ncomment {}", "x".repeat(90));
+    let containers = (0..100).map(|n| app(&format!("n{n}"), "198.51.100.1"));
+    let publisher = Publisher::with(&mock.directive("cloudflare", &lines), containers)?;
+    publisher.await_line(&["the comment is too long"])?;
+    let requests = mock.control("cloudflare", "requests")?.lines().count();
+    ensure!(requests <= 40, "{requests}");
+    publisher.await_line(&["one name after the other"])
+}
+
+#[test]
+fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("webhook", "set simple")?;
+    let containers = ["app", "refused"].map(|name| app(name, "10.0.0.1,10.0.0.2"));
+    let publisher = Publisher::with(&mock.directive("webhook", ""), containers)?;
+    publisher.await_line(&["this name is not allowed"])?;
+    ensure!(mock.values("webhook", "app")? == "A 10.0.0.1");
+    Ok(())
+}
+
 /// A container that wants its own name below `example.org`.
 fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)

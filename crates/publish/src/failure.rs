@@ -87,6 +87,9 @@ pub enum Failure {
     /// It fails, in the words of HTTP.
     #[error("the provider answers {0}")]
     Status(String),
+    /// It takes none of many names.
+    #[error("the provider refuses one name after the other: it answers {0}")]
+    Refusing(String),
     /// Its list is not all of the zone.
     #[error("the list of records is incomplete, or changed while it was read")]
     Incomplete,
@@ -140,6 +143,7 @@ impl Failure {
             Self::NoApi(_) => "check the URL behind 'publish', with its port and path",
             Self::Limited(_) => "raise 'interval', or see what else uses this account",
             Self::Unlisted => "allow the transfer and leave out 'no_axfr', or delete them by hand",
+            Self::Refusing(_) => "check what all records share: 'comment', 'ttl', 'txt_prefix'",
             Self::Status(_) | Self::Incomplete => "",
             Self::Server(_) => "the log of the server says more",
             Self::Io(_) | Self::Late(_) | Self::Broken(_) | Self::Malformed(_) => "",

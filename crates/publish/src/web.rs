@@ -75,6 +75,9 @@ pub enum Api {
     Webhook(Webhook),
 }
 
+/// After so many names are refused in a row, the others wait for the next cycle.
+const HOPELESS: usize = 16;
+
 // === impl Web ===
 
 impl Web {
@@ -243,7 +246,7 @@ impl Web {
         };
         let mut waiting = step::batches(&all, most);
         waiting.reverse();
-        let (mut full, mut later) = (None, None);
+        let (mut full, mut later, mut refused) = (None, None, 0);
         while let Some(batch) = waiting.pop() {
             let is_new = batch.iter().any(|(change, _)| change.op() == Op::Create);
             let steps: Vec<Step> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
@@ -275,7 +278,16 @@ impl Web {
                 // Asking for each further name would use up the account's requests.
                 full = Some(outcome.clone());
             }
-            outcomes.resize(outcomes.len() + batch.len(), outcome);
+            outcomes.resize(outcomes.len() + batch.len(), outcome.clone());
+            match outcome {
+                Outcome::Refused(said) if full.is_none() => {
+                    refused += 1;
+                    if refused == HOPELESS && !waiting.is_empty() {
+                        return Err(Failure::Refusing(said));
+                    }
+                }
+                _ => refused = 0,
+            }
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Webhooks of external-dns: one list of endpoints for all zones, and no transactions.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hyper::Method;
@@ -41,6 +42,9 @@ pub struct Webhook {
 
 /// Most endpoints of a request.
 pub(super) const MOST_OPERATIONS: usize = 500;
+
+/// So often in a cycle is a list halved that it refuses to adjust.
+const MOST_HALVINGS: usize = 20;
 
 /// The media type of the protocol.
 const MEDIA_TYPE: &str = "application/external.dns.webhook+json;version=1";
@@ -111,7 +115,9 @@ impl Webhook {
                 Some(step.with(part.after.as_ref()?))
             }));
         }
-        for steps in wanted.chunks(MOST_OPERATIONS) {
+        let mut waiting: Vec<_> = wanted.chunks(MOST_OPERATIONS).collect();
+        let (mut unadjusted, mut halvings) = (BTreeSet::new(), 0);
+        while let Some(steps) = waiting.pop() {
             let body = steps.iter().map(endpoint).collect();
             let answer = client
                 .send(Method::POST, "/adjustendpoints", Some(&body))
@@ -119,7 +125,17 @@ impl Webhook {
             if answer.status == StatusCode::NOT_FOUND {
                 return Ok(());
             }
-            let mut told: BTreeMap<_, _> = endpoints(&answer.success()?)?.into_iter().collect();
+            if !answer.status.is_success() {
+                if steps.len() > 1 && halvings < MOST_HALVINGS {
+                    halvings += 1;
+                    waiting.extend(steps.chunks(steps.len().div_ceil(2)));
+                } else {
+                    // The write shows whether the server takes them.
+                    unadjusted.extend(steps.iter().map(|step| &step.key));
+                }
+                continue;
+            }
+            let mut told: BTreeMap<_, _> = endpoints(&answer)?.into_iter().collect();
             let asked = steps.iter().filter_map(|step| told.remove_entry(&step.key));
             self.adjusted
                 .extend(asked.filter(|(_, record)| !record.values.is_empty()));
@@ -130,12 +146,13 @@ impl Webhook {
                 let Some(after) = &mut part.after else {
                     continue;
                 };
-                if let Some(record) = self.adjusted.get(&(change.name.clone(), part.rtype)) {
+                let key = (change.name.clone(), part.rtype);
+                if let Some(record) = self.adjusted.get(&key) {
                     after.ttl = record.ttl;
                     after.data = listing::data(part.rtype, std::slice::from_ref(record))
                         .into_iter()
                         .collect();
-                } else {
+                } else if !unadjusted.contains(&key) {
                     let why = format!(
                         "the webhook does not take its record of type {}: see 'types'",
                         part.rtype
