@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_proto::Name;
 use tokio::sync::watch;
 
 use crate::wishes::Wanted;
@@ -17,7 +18,7 @@ pub struct Board {
 }
 
 /// The jobs that a member's publishers could do, and whether each reaches its provider. A job
-/// is a digest of provider, address, zones and owner.
+/// is a digest of name, provider, address, zones and owner.
 pub type Offers = BTreeMap<u64, bool>;
 
 /// What publishers have to know of the other members.
@@ -25,6 +26,8 @@ pub type Offers = BTreeMap<u64, bool>;
 pub struct Others {
     /// What each of them wants.
     pub wanted: Vec<Arc<Wanted>>,
+    /// The zones in which their wishes are heard; all if there are none.
+    pub zones: Vec<Name>,
     /// Who does each job that is offered here, once that is known.
     pub turns: BTreeMap<u64, Turn>,
     /// Why more may be wanted than is known, so that no name may be deleted.

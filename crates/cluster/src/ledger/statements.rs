@@ -196,6 +196,7 @@ impl Ledger {
                 .filter(|_| is_decided)
                 .filter_map(turn)
                 .collect(),
+            zones: self.rules.allowed_zones.clone(),
             doubt: missing.or(unheard),
         }
     }

@@ -69,6 +69,7 @@ fn settings(from: &config::Publish) -> Settings {
         },
         scope: Scope {
             domains: domains(&from.domains),
+            shared: Vec::new(),
             excluded: domains(&from.excluded),
             pattern: pattern(&from.pattern),
             excluded_pattern: pattern(&from.excluded_pattern),

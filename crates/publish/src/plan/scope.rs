@@ -8,6 +8,8 @@ use regex::Regex;
 pub struct Scope {
     /// Names within these; all if there are none.
     pub domains: Vec<Domain>,
+    /// And within these, if there are any: elsewhere a cluster does not know all that is wanted.
+    pub shared: Vec<Name>,
     /// But for those within these.
     pub excluded: Vec<Domain>,
     /// What a name has to match, without its final dot and in Unicode.
@@ -32,6 +34,9 @@ impl Scope {
     pub fn has(&self, name: &Name) -> bool {
         let is_in = |domains: &[Domain]| domains.iter().any(|domain| domain.has(name));
         if !self.domains.is_empty() && !is_in(&self.domains) || is_in(&self.excluded) {
+            return false;
+        }
+        if !self.shared.is_empty() && !self.shared.iter().any(|zone| name.is_within(zone)) {
             return false;
         }
         if self.pattern.is_none() && self.excluded_pattern.is_none() {

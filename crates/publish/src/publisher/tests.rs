@@ -227,3 +227,19 @@ async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
         () = cluster => {}
     }
 }
+
+#[tokio::test]
+async fn names_that_a_cluster_does_not_share_are_neither_published_nor_deleted() {
+    let names = names("app", 3);
+    let server = Server::with(&names[..1]);
+    let (mut publisher, mut zone) = start(&server);
+    zone.ours.extend(names.clone());
+    publisher.hear(Others {
+        zones: names[2..].to_vec(),
+        ..Others::default()
+    });
+    reconcile(&mut publisher, &mut zone, &names[1..])
+        .await
+        .unwrap();
+    assert_eq!(server.has(&names), [&names[0], &names[2]]);
+}

@@ -91,6 +91,7 @@ impl<P: Provider> Publisher<P> {
     /// Takes what is known of the other members now.
     pub(super) fn hear(&mut self, others: Others) {
         let (before, now) = (self.turn().cloned(), Instant::now());
+        self.config.settings.scope.shared.clone_from(&others.zones);
         self.others = others;
         for zone in &mut self.zones {
             zone.schedule.changed(now);

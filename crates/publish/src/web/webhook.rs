@@ -296,6 +296,7 @@ fn scope(answer: &Answer) -> Result<Scope, Failure> {
     };
     Ok(Scope {
         domains: [domains("/include"), domains("/filters")].concat(),
+        shared: Vec::new(),
         excluded: domains("/exclude"),
         pattern: pattern("/regexInclude")?,
         excluded_pattern: pattern("/regexExclude")?,

@@ -91,6 +91,7 @@ fn names_outside_the_allowed_zones_are_not_published() {
             .values()
             .all(|it| it.is_empty())
     );
+    assert_eq!(others(&mut bench).zones, ["lan".parse().unwrap()]);
 }
 
 #[test]
