@@ -170,6 +170,27 @@ fn a_record_of_a_rival_does_not_become_ours_while_a_member_is_missed() -> anyhow
     Ok(())
 }
 
+#[test]
+fn publishers_of_different_names_do_not_stand_in_for_each_other() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let mut cluster = on_loopback(2)?;
+    for (number, name) in ["one", "two"].into_iter().enumerate() {
+        let node = cluster.node_mut(number);
+        let lines = format!("name {name}\ndomain {name}.example.org");
+        node.settings.directives.push(mock.directive(AT, &lines));
+        node.start()?;
+    }
+    cluster.node(0).control().run(container(
+        "app",
+        "one.example.org,two.example.org",
+        "10.0.0.1",
+    ));
+    mock.await_values(AT, "one", "A 10.0.0.1")?;
+    mock.await_values(AT, "two", "A 10.0.0.1")
+}
+
 /// Gives each node a directive, a name of its own, and one of all.
 fn prepare(cluster: &mut Cluster, directive: &str) {
     for (n, node) in (1..).zip(cluster.nodes_mut()) {

@@ -184,6 +184,9 @@ fn zones(from: &config::Publish) -> Vec<Name> {
 
 /// What members have in common that stand in for each other. Members of other releases
 /// compare it, so its form has to stay. A dry run stands in for nobody who writes.
+///
+/// Labels choose publishers by name. The name also tells apart what nothing else can: accounts,
+/// whose tokens stand in no digest, and the servers behind webhooks on loopback.
 pub(super) fn job(from: &config::Publish) -> String {
     let servers = from
         .servers
@@ -194,9 +197,12 @@ pub(super) fn job(from: &config::Publish) -> String {
         .collect();
     words.extend(from.url.iter().map(|url| url.path.clone()));
     words.extend(from.zones.iter().map(Name::to_string));
+    words.extend(from.zone_ids.iter().map(|(_, id)| id.clone()));
+    words.extend(from.sharing_id.clone());
     words.sort();
     format!(
-        "{} {} {} {}",
+        "{} {} {} {} {}",
+        from.name,
         from.provider.name(),
         from.owner,
         from.dry_run,
