@@ -36,6 +36,15 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     cluster.node_mut(2).start()?;
     mock.await_values(AT, "all", ALL)?;
     await_active(&cluster, &[true, false])?;
+    for (number, state) in [(0, "\"published\""), (1, "\"elsewhere\"")] {
+        eventually(|| {
+            let told = cluster
+                .node(number)
+                .get("/api/v1/explain?name=n3.example.org")?;
+            ensure!(told.contains(state), "{told}");
+            Ok(())
+        })?;
+    }
     let cycles = || {
         cluster
             .node(1)

@@ -8,6 +8,8 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
+use super::mock::Mock;
+use super::mock::PROVIDERS;
 use super::peer::Kind;
 use super::site::Publisher;
 use super::site::container;
@@ -116,6 +118,20 @@ fn a_server_that_is_not_there_is_a_reason_and_a_problem() -> anyhow::Result<()> 
         "publish_fails",
         Some("Changes of example.org are not published."),
     )
+}
+
+#[test]
+fn names_are_told_in_zones_that_the_provider_names() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for account in PROVIDERS {
+        let app = container("a", "app.example.org app.example.net", "198.51.100.7");
+        let Publisher { site, .. } = &Publisher::with(&mock.directive(account, ""), [app])?;
+        await_state(site, "app.example.org", "published", "publishes it.")?;
+        await_state(site, "app.example.net", "outside", "does not publish it")?;
+    }
+    Ok(())
 }
 
 /// Waits until a name is in a state, and checks what people are told of it.

@@ -12,6 +12,8 @@ pub enum Fate {
     Pending,
     /// The publisher only says what it would do.
     DryRun,
+    /// This member of the cluster publishes, and knows.
+    Elsewhere(String),
     /// The other server has it.
     Published,
     /// The zone cannot be read or changed.
@@ -43,6 +45,8 @@ pub struct Publishing {
     pub zone: String,
     /// Whether it only says what it would do.
     pub is_dry_run: bool,
+    /// The member of the cluster that publishes, if it is not this one.
+    pub elsewhere: Option<String>,
     /// What is wrong.
     pub failure: Option<PublishFailure>,
     /// How many names are wanted or left alone.
@@ -81,6 +85,11 @@ impl Fate {
                 "dry_run",
                 format!("{publisher} changes nothing: this is a dry run."),
                 Some("Take dry_run away.".to_owned()),
+            ),
+            Self::Elsewhere(member) => (
+                "elsewhere",
+                format!("{publisher} stands by: the member {member} publishes."),
+                Some(format!("Ask {member}.")),
             ),
             Self::Published => ("published", format!("{publisher} publishes it."), None),
             Self::Failing(failure) => (
@@ -124,6 +133,7 @@ impl Publishing {
     pub(crate) fn summary(&self) -> String {
         match self.failure {
             Some(_) => "fails".to_owned(),
+            None if self.elsewhere.is_some() => "stands by".to_owned(),
             None if self.is_dry_run => "dry run".to_owned(),
             None => format!("{} of {}", self.published, self.names),
         }
@@ -135,7 +145,7 @@ fn remedy(publisher: &str, state: &str) -> Option<String> {
     Some(match state {
         "held" => format!("portolan publish confirm {publisher}"),
         "foreign" => "Choose another name, or take it over with adopt.".to_owned(),
-        "waiting" => "Set HOSTIP.".to_owned(),
+        "waiting" => "Set HOSTIP, or bring back the member that is missed.".to_owned(),
         "refused" | "unstable" => "See the log of the other server.".to_owned(),
         "contested" => OWN_OWNER.to_owned(),
         _ => return None,

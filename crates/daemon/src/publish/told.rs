@@ -1,5 +1,6 @@
 //! What people are told of publishers.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use portolan_console::{Fate, Publication, PublishFailure, Publishing};
@@ -66,7 +67,11 @@ impl Publishers {
             let mut directives = running.iter().map(|it| &it.directive);
             Publishing {
                 publisher: publisher.to_string(),
-                zone: zone.to_string().trim_end_matches('.').to_owned(),
+                zone: match zone.is_root() {
+                    true => "all zones".to_owned(),
+                    false => zone.to_string().trim_end_matches('.').to_owned(),
+                },
+                elsewhere: report.elsewhere.clone(),
                 is_dry_run: directives.any(|it| it.dry_run && it.name == **publisher),
                 failure: failure(report),
                 names: report.names.len(),
@@ -101,22 +106,37 @@ impl Publishers {
                 wish.name == *name
                     && (wish.publishers.is_empty() || wish.publishers.contains(&publisher))
             });
-        let zones = directive.zones.iter().filter(|zone| name.is_within(zone));
-        let closest = zones.max_by_key(|zone| zone.label_count());
-        // Names that are in no zone are reported with the first.
-        let zone = closest.or_else(|| directive.zones.first().filter(|_| is_wanted))?;
-        let report = self
+        // The provider may have named the zones. Until it has, the root stands for them.
+        let own = self
             .0
             .reports
             .all()
-            .remove(&(publisher, zone.clone()))
-            .unwrap_or_default();
-        Some(match (report.names.get(name), failure(&report)) {
+            .into_iter()
+            .filter(|((it, _), _)| *it == publisher);
+        let mut zones: BTreeMap<_, _> = own.map(|((_, zone), report)| (zone, report)).collect();
+        for zone in &directive.zones {
+            zones.entry(zone.clone()).or_default();
+        }
+        let within = zones.iter().filter(|(zone, _)| name.is_within(zone));
+        let closest = within.max_by_key(|(zone, _)| zone.label_count());
+        // Names that are in no zone are reported with one of them.
+        let listing = zones.values().find(|it| it.names.contains_key(name));
+        let Some(report) = listing
+            .or(closest.map(|(_, it)| it))
+            .or_else(|| zones.values().next().filter(|_| is_wanted))
+        else {
+            return is_wanted.then_some(Fate::Pending);
+        };
+        if let Some(member) = &report.elsewhere {
+            return Some(Fate::Elsewhere(member.clone()));
+        }
+        Some(match (report.names.get(name), failure(report)) {
             (Some(entry), _) if entry.state != State::Published => Fate::Kept {
                 state: entry.state.to_string(),
                 why: entry.why.clone(),
             },
-            _ if !is_wanted => Fate::Unwanted,
+            // A name with an entry may be wanted by another member.
+            (None, _) if !is_wanted => Fate::Unwanted,
             (_, Some(failure)) => Fate::Failing(failure),
             _ if directive.dry_run => Fate::DryRun,
             (Some(_), None) => Fate::Published,
