@@ -146,6 +146,15 @@ groups:
         annotations:
           summary: "{{ $labels.publisher }} on {{ $labels.instance }} cannot update a zone"
 
+      - alert: PortolanPublishStale
+        expr: |
+          portolan_publish_active{job="portolan"} == 1
+            unless time() - portolan_publish_last_success_timestamp_seconds{job="portolan"} < 300
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "the zones of {{ $labels.publisher }} are not kept up to date"
+
       - alert: PortolanPublishHeld
         expr: portolan_publish_records{job="portolan", state="held"} > 0
         for: 5m
@@ -200,26 +209,3 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "two members have one name: set node_name on each host"
-
-  - name: portolan-publish
-    rules:
-      - alert: PortolanPublishStale
-        expr: |
-          portolan_publish_active{job="portolan"} == 1
-            unless time() - portolan_publish_last_success_timestamp_seconds{job="portolan"} < 300
-        for: 5m
-        labels: {severity: page}
-        annotations:
-          summary: "the zones of {{ $labels.publisher }} are not kept up to date"
-
-      - alert: PortolanPublishFailing
-        expr: portolan_publish_failures{job="portolan"} >= 5
-        labels: {severity: ticket}
-        annotations:
-          summary: "{{ $labels.publisher }} keeps failing at {{ $labels.instance }}: the log says why"
-
-      - alert: PortolanPublishStuck
-        expr: portolan_publish_records{job="portolan", state=~"held|contested"} > 0
-        labels: {severity: ticket}
-        annotations:
-          summary: "names of {{ $labels.publisher }} are {{ $labels.state }}: see portolan publish"

@@ -114,13 +114,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: portolan, instance: a, publisher: p}
             exp_annotations: {summary: "the zones of p are not kept up to date"}
-      - eval_time: 11m
-        alertname: PortolanPublishFailing
+      - eval_time: 12m
+        alertname: PortolanPublishFails
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p}
-            exp_annotations: {summary: "p keeps failing at a: the log says why"}
+            exp_annotations: {summary: "p on a cannot update a zone"}
       - eval_time: 11m
-        alertname: PortolanPublishStuck
+        alertname: PortolanPublishHeld
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p, state: held}
-            exp_annotations: {summary: "names of p are held: see portolan publish"}
+            exp_annotations: {summary: "p on a waits for deletions to be confirmed"}
