@@ -9,7 +9,9 @@ use portolan_testkit::process::wait_for;
 use super::peer::Kind;
 use super::site::Publisher;
 use super::site::container;
+use crate::cli::site;
 use crate::cli::site::BINARY;
+use crate::cli::site::Ports;
 use crate::console::problems::await_problem;
 use crate::observe::explain::check_shown;
 
@@ -70,6 +72,15 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
         "would go at once: confirm that. -> portolan publish confirm rfc2136",
     )?;
     ensure!(!run(&["publish", "confirm", "other"])?.0);
+    // The configuration of a server that does not run leads to no other.
+    let ports = Ports::choose();
+    let other = ports.fill(".:@dns {\nhealth 127.0.0.1:@health\nwhoami\n}");
+    let arguments = ["--conf", "Corefile", "publish", "confirm", "rfc2136"];
+    let said = site::run(&arguments, &[("Corefile", &other)])?.stderr;
+    ensure!(
+        said.contains(&format!("cannot connect to 127.0.0.1:{}", ports.health)),
+        "{said}"
+    );
     let (is_good, said) = run(&["publish", "confirm", "rfc2136"])?;
     ensure!(is_good, "{said}");
     peer.await_values("n1.example.org", "A", "")?;

@@ -50,16 +50,8 @@ impl Server {
     /// The server that is meant: the one `at` an address, or `PORTOLAN_AT`; else the one of
     /// this host; else the one that the configuration tells of.
     pub(crate) fn find(options: &Options, at: Option<&str>) -> anyhow::Result<Self> {
-        let variable = std::env::var("PORTOLAN_AT").ok();
-        let variable = variable.filter(|value| !value.is_empty());
-        if let Some(at) = at.map(str::to_owned).or(variable) {
-            return Ok(match at.starts_with(SOCKETS) {
-                true => Self::Socket(at),
-                false => Self::Port {
-                    address: at,
-                    hint: String::new(),
-                },
-            });
+        if let Some(named) = Self::named(at) {
+            return Ok(named);
         }
         Ok(match socket::find(|| first_port(options))? {
             Some(name) => Self::Socket(name),
@@ -67,6 +59,20 @@ impl Server {
                 let (address, hint) = configured(options);
                 Self::Port { address, hint }
             }
+        })
+    }
+
+    /// The server `at` an address, or at `PORTOLAN_AT`.
+    pub(crate) fn named(at: Option<&str>) -> Option<Self> {
+        let variable = std::env::var("PORTOLAN_AT").ok();
+        let variable = variable.filter(|value| !value.is_empty());
+        let at = at.map(str::to_owned).or(variable)?;
+        Some(match at.starts_with(SOCKETS) {
+            true => Self::Socket(at),
+            false => Self::Port {
+                address: at,
+                hint: String::new(),
+            },
         })
     }
 

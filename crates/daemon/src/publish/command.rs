@@ -6,7 +6,7 @@ use portolan_console::List;
 use portolan_telemetry::admin::Method;
 
 use super::told::ToldZone;
-use crate::ask::Server;
+use crate::ask::{Server, ask_or_socket};
 use crate::cli::{Asker, Options, PublishAction, PublishArgs};
 use crate::tell::{DEGRADED, finish, read, show};
 use crate::url::escaped;
@@ -18,14 +18,17 @@ pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
         Some(PublishAction::Confirm { name, asker }) => {
             let path = format!("/api/v1/publish/confirm?name={}", escaped(name));
             let at = asker.at.as_deref().or(args.asker.at.as_deref());
-            Server::find(options, at).and_then(|server| {
-                let body = server.request(Method::Post, &path)?;
+            let answer = match Server::named(at) {
+                Some(server) => server.request(Method::Post, &path),
+                None => ask_or_socket(options, None, Method::Post, &path),
+            };
+            answer.map(|body| {
                 show(
                     asker,
                     &body,
                     vec![format!("{name} may delete the names that it holds")],
                 );
-                Ok(0)
+                0
             })
         }
     })
