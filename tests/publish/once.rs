@@ -85,6 +85,13 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
         &engine,
         &PROVIDERS.map(|it| mock.directive(it, "")).concat(),
     );
+    for flag in ["--once", "--withdraw"] {
+        ensure!(
+            publish(&ours, &[flag], 4)?
+                .stdout
+                .contains("no record is ours")
+        );
+    }
     let zones = || PROVIDERS.map(|it| mock.control(it, "zone").ok());
     engine
         .control()

@@ -95,6 +95,8 @@ class Account:
 
     def authorize(self, method, headers):
         token = headers.get("Authorization", "").removeprefix("Bearer ")
+        if "revoked" in self.options:
+            raise Refusal(403, 9109, "Invalid access token")
         if token not in (TOKEN, READER):
             raise Refusal(401, 10000, f"unknown token {token}")
         if token == READER and method != "GET":

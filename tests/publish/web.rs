@@ -70,6 +70,7 @@ fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
         for texts in [
             ["hand.example.org", "manual"],
             ["odd.example.org", "manual"],
+            ["app.example.org", "published name changed"],
             ["far.example.net", "outside"],
         ] {
             publisher.await_line(&texts)?;
@@ -509,6 +510,29 @@ fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> 
     publisher.await_line(&["this name is not allowed"])?;
     ensure!(mock.values("webhook", "app")? == "A 10.0.0.1");
     Ok(())
+}
+
+#[test]
+fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let address = silent.local_addr()?;
+    let mut directives = format!(
+        "publish webhook http://{address} {{\nowner a\ntimeout 1s\n}}\n\
+         publish rfc2136 {address} {{\nowner b\nzone example.org\ntimeout 1s\n}}\n"
+    );
+    for account in ["cloudflare", "gandi"] {
+        mock.control(account, "set revoked")?;
+        directives += &mock.directive(account, "");
+    }
+    let publisher = Publisher::with(&directives, [])?;
+    for name in ["webhook", "rfc2136"] {
+        publisher.await_line(&[name, &format!("within 1s from {address}")])?;
+    }
+    publisher.await_line(&["cloudflare", "does not accept the token"])?;
+    publisher.await_line(&["gandi", "personal access token"])
 }
 
 /// A container that wants its own name below `example.org`.

@@ -27,14 +27,14 @@ const RETRY: Duration = Duration::from_secs(2);
 /// How long the log may take to be written at the end.
 const FLUSH: Duration = Duration::from_secs(5);
 
-/// The exit code when changes are left.
+/// The exit code when changes are left, or no record is ours.
 const LEFT: u8 = 4;
 
 /// Runs one cycle of each publisher.
 pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
     match try_publish(options, args) {
         Ok(Ending::Done) => ExitCode::SUCCESS,
-        Ok(Ending::Left) => ExitCode::from(LEFT),
+        Ok(Ending::Left | Ending::Empty) => ExitCode::from(LEFT),
         Ok(Ending::Failed) => ExitCode::FAILURE,
         Err(error) => {
             complain(&format!("{error:#}"));

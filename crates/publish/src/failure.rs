@@ -31,8 +31,8 @@ pub enum Failure {
     #[error("the server breaks off: {0}")]
     Io(#[from] io::Error),
     /// It takes too long.
-    #[error("no answer within {0:?}")]
-    Late(Duration),
+    #[error("no answer within {1:?} from {0}")]
+    Late(String, Duration),
     /// It does not know the key.
     #[error("the server does not know the key {0}, or not with this algorithm")]
     UnknownKey(String),
@@ -105,7 +105,7 @@ impl Failure {
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Unknown { .. } => "write an address, or a name that this host can look up",
-            Self::Unreachable { .. } => {
+            Self::Unreachable { .. } | Self::Late(..) => {
                 "check address and port, and that the server and what is between listen on TCP"
             }
             Self::UnknownKey(_) => {
@@ -132,10 +132,13 @@ impl Failure {
                 "check that the server speaks TLS at this port, the name in its \
                  certificate, this host's clock, and the authority ('tls CA-FILE' or SSL_CERT_FILE)"
             }
-            Self::Token(_) => "check that the token is complete and has not expired",
+            Self::Token(_) => {
+                "check that the token is complete, has not expired, and is allowed from this address"
+            }
             Self::Forbidden(_) => {
                 "check that the token has not expired, and let it read the zone and edit its \
-                 records (Cloudflare: Zone:Read and DNS:Edit)"
+                 records (Cloudflare: Zone:Read and DNS:Edit; Gandi: a personal access token, not \
+                 an API key, for the domain's technical configuration, and 'sharing_id')"
             }
             Self::UnknownZone(_) => {
                 "check 'zone', and which zones the token is for; name a zone that is pending"
@@ -146,7 +149,7 @@ impl Failure {
             Self::Refusing(_) => "check what all records share: 'comment', 'ttl', 'txt_prefix'",
             Self::Status(_) | Self::Incomplete => "",
             Self::Server(_) => "the log of the server says more",
-            Self::Io(_) | Self::Late(_) | Self::Broken(_) | Self::Malformed(_) => "",
+            Self::Io(_) | Self::Broken(_) | Self::Malformed(_) => "",
         }
     }
 
@@ -162,7 +165,7 @@ impl Failure {
     pub(crate) fn is_of_address(&self) -> bool {
         matches!(
             self,
-            Self::Unknown { .. } | Self::Unreachable { .. } | Self::Late(_) | Self::Io(_)
+            Self::Unknown { .. } | Self::Unreachable { .. } | Self::Late(..) | Self::Io(_)
         )
     }
 }

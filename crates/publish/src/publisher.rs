@@ -126,6 +126,9 @@ struct Cycle {
 /// So often is a zone listed again in one cycle because it has changed meanwhile.
 const ROUNDS: usize = 3;
 
+/// So many of the names that change together are logged.
+const MOST_LOGGED: usize = 100;
+
 // === impl Publisher ===
 
 impl<P: Provider> Publisher<P> {
@@ -389,6 +392,9 @@ impl<P: Provider> Publisher<P> {
             self.families.count_change(&publisher, change.op(), is_made);
             match outcome {
                 Outcome::Done => {
+                    if made.len() < MOST_LOGGED {
+                        self.tell_made(&zone.apex, change);
+                    }
                     made.push(&change.name);
                     zone.is_known = true;
                     zone.history.made(change, now);
@@ -415,6 +421,13 @@ impl<P: Provider> Publisher<P> {
         let changes = made.len();
         tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, changes, "reconcile: changes applied");
         failure.map_or(Ok(is_outdated), Err)
+    }
+
+    /// Says what has happened to a name.
+    fn tell_made(&self, zone: &Name, change: &Change) {
+        let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
+        let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
+        tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, "published name changed");
     }
 
     /// Says what would be done, if that is not what was said last.

@@ -109,7 +109,7 @@ fn mistakes_have_their_place_and_a_remedy() {
         ),
         (
             &format!("{good}target wan"),
-            &["Corefile:6:8", "is not built yet"],
+            &["Corefile:6:8", "is not supported"],
         ),
         (
             &format!("{good}ownr x"),

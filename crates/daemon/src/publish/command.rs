@@ -56,8 +56,20 @@ fn shown(zones: &[ToldZone]) -> Vec<String> {
     }
     let mut lines = Vec::new();
     for told in zones {
+        let left = told
+            .names
+            .iter()
+            .filter(|it| it.state != "published")
+            .count();
         let since = match (&told.elsewhere, &told.success) {
             (Some(member), _) => format!("the member {member} publishes: ask there"),
+            (None, Some(success)) if told.failure.is_some() => {
+                format!("fails, last compared at {success}")
+            }
+            (None, Some(success)) if left > 0 => format!(
+                "{left} of {} names left alone at {success}",
+                told.names.len()
+            ),
             (None, Some(success)) => format!("as it should be at {success}"),
             (None, None) => "not seen yet".to_owned(),
         };
@@ -103,7 +115,7 @@ mod tests {
         assert_eq!(
             shown(&[told]),
             [
-                "rfc2136 in example.org.: as it should be at 2026-01-01T00:00:00Z",
+                "rfc2136 in example.org.: fails, last compared at 2026-01-01T00:00:00Z",
                 "  no answer within 10s",
                 "  app.example.org.  manual since 2026-01-01T00:00:00Z  container app",
                 "    somebody has made it",

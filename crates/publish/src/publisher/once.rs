@@ -13,9 +13,11 @@ use crate::plan::Policy;
 use crate::plan::State;
 use crate::provider::Provider;
 
-/// How a single cycle has ended, from good to bad.
+/// How a single cycle has ended, in the order in which one prevails over another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ending {
+    /// No record was ours, and none has become so: probably a mistake.
+    Empty,
     /// Nothing is left to do.
     Done,
     /// Changes are held or refused, or it was a dry run.
@@ -31,7 +33,22 @@ impl<P: Provider> Publisher<P> {
     pub async fn once(mut self) -> Ending {
         self.config.linger = Duration::ZERO;
         self.look().await;
-        self.all().map(ending).max().unwrap_or(Ending::Done)
+        let ending = self.all().map(ending).max().unwrap_or(Ending::Empty);
+        if ending == Ending::Empty {
+            let (publisher, owner) = (&*self.config.name, &self.config.settings.owner);
+            let hint = match self.is_withdrawing {
+                true => "check 'owner', 'zone' and 'txt_prefix'",
+                false => "check the labels of containers, and the names that are left alone",
+            };
+            tracing::warn!(
+                plugin = "publish",
+                publisher,
+                owner,
+                hint,
+                "nothing was done: no record is ours"
+            );
+        }
+        ending
     }
 
     /// Deletes all that is ours among the names that it is for, whatever policy and limits say.
@@ -53,6 +70,7 @@ fn ending(zone: &ZoneState) -> Ending {
     match zone.report.failure {
         Some(_) => Ending::Failed,
         None if is_left || !zone.dry.is_empty() => Ending::Left,
-        None => Ending::Done,
+        None if zone.is_known => Ending::Done,
+        None => Ending::Empty,
     }
 }

@@ -88,7 +88,9 @@ impl Provider for Server {
         });
         Applied {
             outcomes: outcomes.filter(|_| !self.is_mute).collect(),
-            failure: self.is_mute.then_some(Failure::Late(Duration::ZERO)),
+            failure: self
+                .is_mute
+                .then_some(Failure::Late(String::new(), Duration::ZERO)),
         }
     }
 

@@ -34,6 +34,8 @@ use super::Server;
 
 /// A connection.
 pub(super) struct Session {
+    /// Who is at the other end.
+    server: Server,
     /// The stream.
     stream: Box<dyn Stream>,
     /// What messages are signed with.
@@ -81,17 +83,18 @@ impl Session {
             })
         };
         let stream = timeout(patience, connecting).await;
-        let stream = stream.unwrap_or(Err(Failure::Late(patience)))?;
+        let stream = stream.map_err(|_| Failure::Late(server.to_string(), patience))??;
         // Each message is written at once.
         stream.set_nodelay(true)?;
         let stream = match config.is_encrypted {
             true => {
                 let encrypted = timeout(patience, Box::pin(encrypt(stream, server, config))).await;
-                encrypted.unwrap_or(Err(Failure::Late(patience)))?
+                encrypted.map_err(|_| Failure::Late(server.to_string(), patience))??
             }
             false => Box::new(stream),
         };
         Ok(Self {
+            server: server.clone(),
             stream,
             key,
             patience,
@@ -160,7 +163,7 @@ impl Session {
             }
         };
         let transferred = timeout(TRANSFER, transferring).await;
-        transferred.unwrap_or(Err(Failure::Late(TRANSFER)))
+        transferred.map_err(|_| Failure::Late(self.server.to_string(), TRANSFER))?
     }
 
     /// Asks a question that has one message for an answer.
@@ -182,7 +185,7 @@ impl Session {
             self.stream.flush().await
         };
         let sent = timeout(self.patience, sending).await;
-        sent.map_err(|_| Failure::Late(self.patience))??;
+        sent.map_err(|_| Failure::Late(self.server.to_string(), self.patience))??;
         Ok(Question {
             id: u16::from_be_bytes(id),
             exchange,
@@ -198,7 +201,8 @@ impl Session {
             Ok::<_, std::io::Error>(octets)
         };
         let read = timeout(self.patience, reading).await;
-        let mut octets = read.map_err(|_| Failure::Late(self.patience))??;
+        let mut octets =
+            read.map_err(|_| Failure::Late(self.server.to_string(), self.patience))??;
         self.verify(question, &mut octets)?;
         let message = Message::parse(octets);
         let message = message.map_err(|_| Failure::Malformed("it is no DNS message"))?;

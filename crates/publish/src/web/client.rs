@@ -190,7 +190,8 @@ impl Client {
         let address = self.address()?;
         let exchange = Box::pin(self.exchange(address, method, path, body));
         let answer = tokio::time::timeout(self.timeout, exchange).await;
-        let answer = answer.map_err(|_| Failure::Late(self.timeout))?;
+        let answer =
+            answer.map_err(|_| Failure::Late(self.endpoint.server.to_string(), self.timeout))?;
         let answer = answer.map_err(|error| self.failure(error))?;
         let now = Instant::now();
         if let Some(pause) = answer.header("ratelimit").and_then(pause) {
@@ -199,6 +200,10 @@ impl Client {
         match answer.status.as_u16() {
             401 | 403 if self.token.is_none() => Err(Failure::NoApi(answer.said)),
             401 => Err(self.reread(Failure::Token(answer.said)).await),
+            // Cloudflare has this code for a missing right too, and says "Unauthorized" then.
+            403 if answer.has_code(&[9109]) && !answer.said.contains("Unauthorized") => {
+                Err(self.reread(Failure::Token(answer.said)).await)
+            }
             403 => Err(self.reread(Failure::Forbidden(answer.said)).await),
             // Cloudflare's word for a token that does not look like one.
             400 if answer.has_code(&[6003]) => Err(self.reread(Failure::Token(answer.said)).await),

@@ -155,7 +155,7 @@ pub(super) fn target(texts: &[&str]) -> Result<PublishTarget, String> {
         .find(|text| ["wan", "wan4", "wan6"].contains(text))
     {
         return Err(format!(
-            "the target '{later}' is not built yet: write an address or a name"
+            "the target '{later}' is not supported: write an address or a name"
         ));
     }
     let addresses: Result<Vec<IpAddr>, _> = texts.iter().map(|text| text.parse()).collect();
