@@ -9,6 +9,7 @@ use portolan_testkit::process::pause;
 use super::site::DETECTION;
 use super::site::on_hosts;
 use super::site::on_loopback;
+use crate::observe::http::get;
 use crate::publish::mock::Mock;
 use crate::publish::site::container;
 use crate::publish::site::eventually;
@@ -38,9 +39,8 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     await_active(&cluster, &[true, false])?;
     for (number, state) in [(0, "\"published\""), (1, "\"elsewhere\"")] {
         eventually(|| {
-            let told = cluster
-                .node(number)
-                .get("/api/v1/explain?name=n3.example.org")?;
+            let port = cluster.node(number).place().admin.port();
+            let (_, told) = get(port, "/api/v1/explain?name=n3.example.org")?;
             ensure!(told.contains(state), "{told}");
             Ok(())
         })?;

@@ -90,6 +90,12 @@ impl Outlet {
                      set node_name (NODE_NAME) on each host"
                 );
             }
+            Notice::TooManyWishes(member) => tracing::warn!(
+                plugin = "publish",
+                member = member.name(),
+                "a member has too many names to publish: others publish none of them and delete \
+                 no name; raise cluster_max_records on all, or publish fewer"
+            ),
             Notice::Converged { lag, .. } => self.metrics.convergence.observe(lag.as_secs_f64()),
             Notice::BadMessage(problem) => {
                 self.metrics.bad_messages.inc();

@@ -40,7 +40,7 @@ impl Ledger {
             }
             Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
             Ok(Message::Inquiry(inquiry)) => self.on_inquiry(&inquiry, now, &mut actions),
-            Ok(Message::Statement(statement)) => self.on_statement(statement),
+            Ok(Message::Statement(statement)) => self.on_statement(statement, &mut actions),
             Err(error) => actions.notices.push(Notice::BadMessage(error.text())),
         }
         actions

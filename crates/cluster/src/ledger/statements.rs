@@ -24,6 +24,7 @@ use portolan_feed::Wish;
 use super::Actions;
 use super::Ledger;
 use super::MAX_MEMBERS;
+use super::Notice;
 use super::Send;
 use super::member::Credit;
 use super::member::Member;
@@ -213,7 +214,7 @@ impl Ledger {
     }
 
     /// Takes the statement of a member, without the names that it may not claim.
-    pub(super) fn on_statement(&mut self, mut statement: Statement) {
+    pub(super) fn on_statement(&mut self, mut statement: Statement, actions: &mut Actions) {
         let known = self.statements.heard.get(&statement.from);
         let is_online = self
             .members
@@ -235,6 +236,9 @@ impl Ledger {
             *wishes = wishes.iter().filter(is_allowed).cloned().collect();
         }
         if wanted.values().map(|it| it.len().max(1)).sum::<usize>() > self.rules.max_records {
+            actions
+                .notices
+                .push(Notice::TooManyWishes(statement.from.clone()));
             wanted.clear();
             statement.is_complete = false;
         }
@@ -263,6 +267,9 @@ impl Ledger {
             if whole.len() <= self.rules.max_octets && Message::decode(&whole).is_ok() {
                 return whole;
             }
+            actions
+                .notices
+                .push(Notice::TooManyWishes(own.from.clone()));
             Message::Statement(Statement {
                 is_complete: false,
                 wanted: Arc::default(),

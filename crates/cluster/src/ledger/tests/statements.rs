@@ -106,6 +106,27 @@ fn a_member_of_the_first_release_is_neither_asked_nor_told_nor_waited_for() {
     assert_eq!((&others.turns[&JOB], others.doubt), (&Turn::Ours, None));
 }
 
+#[test]
+fn a_statement_that_is_too_large_is_told_of_at_both_ends() {
+    let mut bench = Bench::new();
+    let from = bench.with_a();
+    others(&mut bench);
+    (
+        bench.ledger.rules.max_records,
+        bench.ledger.rules.max_octets,
+    ) = (0, 0);
+    for message in [
+        statement(&from, 1, true),
+        Message::Inquiry(Inquiry { from, have: 0 }),
+    ] {
+        assert!(matches!(
+            bench.receive(&message).notices[..],
+            [Notice::TooManyWishes(_)]
+        ));
+    }
+    assert!(others(&mut bench).doubt.is_some());
+}
+
 /// What a publisher of this member is told.
 fn others(bench: &mut Bench) -> Others {
     bench.act(|ledger, now| ledger.state(Some(Arc::default()), [(JOB, true)].into(), now));
