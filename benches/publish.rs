@@ -1,5 +1,5 @@
 //! How soon a container has its record at BIND, Knot DNS and PowerDNS, and what 10,000 names
-//! cost. `--binary PATH` measures another program.
+//! cost. `--binary PATH` measures another program, `--many` only the latter.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -34,7 +34,12 @@ const STARTS: usize = 100;
 fn main() -> anyhow::Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
-    for measure in [many_names, latency] {
+    let count = if std::env::args().any(|it| it == "--many") {
+        1
+    } else {
+        2
+    };
+    for measure in [many_names, latency].into_iter().take(count) {
         for kind in Kind::all() {
             let directory = tempfile::tempdir()?;
             let engine = FakeDocker::start(directory.path().join("docker.sock"))?;

@@ -27,7 +27,6 @@ use crate::mark;
 use crate::mark::Adopted;
 use crate::mark::Places;
 use crate::mark::Seal;
-use crate::provider::Questions;
 
 pub use goal::Target;
 pub use networks::Network;
@@ -68,7 +67,7 @@ pub struct Plan {
     /// How many RRsets of the zone are ours.
     pub owned: usize,
     /// The names that have them.
-    pub ours: BTreeSet<Name>,
+    pub ours: Vec<Name>,
 }
 
 /// Everything that happens to one name.
@@ -260,10 +259,10 @@ pub fn plan<'w>(
         plan.changes.extend(verdict.change);
     });
     plan.kept.append(&mut goals.kept);
-    for name in nodes.owned() {
-        plan.owned += 1;
-        plan.ours.insert(name);
-    }
+    plan.ours = nodes.owned().collect();
+    plan.owned = plan.ours.len();
+    plan.ours.sort_unstable();
+    plan.ours.dedup();
     for name in &plan.ours {
         let is_left = goals.wanted.contains(name) || goals.untouched.contains(name);
         if !is_left && settings.scope.has(name) && zone.takes(name) {
@@ -273,26 +272,10 @@ pub fn plan<'w>(
     if !settings.adopt.is_empty() {
         plan.keep_adoptable(&nodes, &goals);
     }
-    plan.changes.sort_by(|one, other| one.name.cmp(&other.name));
+    plan.changes
+        .sort_unstable_by(|one, other| one.name.cmp(&other.name));
     plan.obey(settings.policy);
     plan
-}
-
-/// What has to be known of names where a zone cannot be listed.
-pub fn questions<'n>(names: impl IntoIterator<Item = &'n Name>, settings: &Settings) -> Questions {
-    let places = |name: &Name| {
-        let own = mark::PUBLISHED
-            .iter()
-            .filter_map(|rtype| settings.places.of(name, *rtype));
-        let others = settings.adopt.iter().flat_map(|adopted| {
-            let types = mark::PUBLISHED.iter();
-            types.flat_map(|rtype| adopted.program.places(name, *rtype))
-        });
-        let places: BTreeSet<Name> = own.chain(others).collect();
-        (name.clone(), places.into_iter().collect())
-    };
-    let names: BTreeSet<&Name> = names.into_iter().collect();
-    Questions(names.into_iter().map(places).collect())
 }
 
 // === impl Zone ===

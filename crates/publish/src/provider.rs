@@ -1,14 +1,17 @@
 //! What publishes names: it lists a zone and changes it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_feed::Wanted;
 use portolan_proto::Name;
 
 use crate::failure::Failure;
+use crate::mark;
 use crate::plan::Change;
 use crate::plan::Content;
 use crate::plan::Plan;
+use crate::plan::Settings;
 
 /// What publishes names.
 pub trait Provider: Send + 'static {
@@ -33,7 +36,7 @@ pub trait Provider: Send + 'static {
     fn list(
         &mut self,
         zone: &Name,
-        questions: &Questions,
+        questions: &Questions<'_>,
     ) -> impl Future<Output = Result<Arc<Self::Content>, Failure>> + Send;
 
     /// Makes changes, each whole or not at all, and says what became of them. Where the server
@@ -52,9 +55,14 @@ pub trait Provider: Send + 'static {
     fn rest(&mut self);
 }
 
-/// What matters for names: the names with their types, and where their marks may be.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Questions(pub Vec<(Name, Vec<Name>)>);
+/// The names that have to be known where a zone cannot be listed.
+#[derive(Clone, Debug, Default)]
+pub struct Questions<'a> {
+    /// The names; some may be there twice.
+    pub(crate) names: Vec<&'a Name>,
+    /// What says where marks are.
+    pub(crate) settings: Option<&'a Settings>,
+}
 
 /// What became of changes.
 #[derive(Debug, Default)]
@@ -74,4 +82,30 @@ pub enum Outcome {
     Outdated,
     /// The server does not want it, and answers this.
     Refused(String),
+}
+
+// === impl Questions ===
+
+impl Questions<'_> {
+    /// Each name, and where its marks may be.
+    pub(crate) fn all(&self) -> Vec<(&Name, BTreeSet<Name>)> {
+        let Some(settings) = self.settings else {
+            return Vec::new();
+        };
+        let places = |name: &Name| {
+            let mut places = BTreeSet::new();
+            for rtype in mark::PUBLISHED {
+                places.extend(settings.places.of(name, rtype));
+                places.extend(
+                    settings
+                        .adopt
+                        .iter()
+                        .flat_map(|it| it.program.places(name, rtype)),
+                );
+            }
+            places
+        };
+        let names: BTreeSet<&Name> = self.names.iter().copied().collect();
+        names.into_iter().map(|name| (name, places(name))).collect()
+    }
 }

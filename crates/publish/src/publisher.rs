@@ -29,10 +29,11 @@ use crate::plan::Plan;
 use crate::plan::Settings;
 use crate::plan::State;
 use crate::plan::plan;
-use crate::plan::questions;
 use crate::provider::Applied;
 use crate::provider::Outcome;
 use crate::provider::Provider;
+use crate::provider::Questions;
+use crate::report::Entries;
 use crate::report::Entry;
 use crate::report::Report;
 use crate::report::Reports;
@@ -103,7 +104,7 @@ struct ZoneState {
     report: Arc<Report>,
     /// The names that are ours, or may be so by now: they are looked up where the zone cannot
     /// be listed.
-    ours: BTreeSet<Name>,
+    ours: Vec<Name>,
     /// Whether something of ours was ever there.
     is_known: bool,
     /// The names that are held because many would go at once.
@@ -330,13 +331,17 @@ impl<P: Provider> Publisher<P> {
         for _ in 0..ROUNDS {
             let names = wishes.iter().map(|wish| &wish.name);
             let names = names.filter(|name| name.is_within(&zone.apex));
-            let questions = questions(names.chain(&zone.ours), &self.config.settings);
+            let questions = Questions {
+                names: names.chain(&zone.ours).collect(),
+                settings: Some(&self.config.settings),
+            };
             let content = self.provider.list(&zone.apex, &questions).await?;
             drop(questions);
             if self.is_withdrawing && !self.provider.finds_all(&zone.apex) {
                 return Err(Failure::Unlisted);
             }
             let mut planned = plan(wishes.iter().copied(), &*content, &self.config.settings);
+            drop(content);
             self.provider.adjust(&mut planned).await?;
             self.spare(&mut planned);
             zone.is_known |= planned.owned > 0;
@@ -454,24 +459,18 @@ impl<P: Provider> Publisher<P> {
         wanted: &Wanted,
         wishes: &[&Wish],
         kept: BTreeMap<Name, Kept>,
-    ) -> BTreeMap<Name, Entry> {
-        let mut entries = BTreeMap::new();
-        let mut names: BTreeSet<&Name> = wishes.iter().map(|wish| &wish.name).collect();
-        names.extend(kept.keys());
-        let mut sources: BTreeMap<&Name, Vec<String>> = BTreeMap::new();
-        for (source, wishes) in wanted {
-            for wish in wishes.iter().filter(|wish| names.contains(&wish.name)) {
-                let sources = sources
-                    .entry(&wish.name)
-                    .or_insert_with(|| Vec::with_capacity(1));
-                let source = source.to_string();
-                if sources.last() != Some(&source) {
-                    sources.push(source);
-                }
-            }
-        }
+    ) -> Entries {
+        let mut names: Vec<&Name> = wishes
+            .iter()
+            .map(|wish| &wish.name)
+            .chain(kept.keys())
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        let mut entries = Vec::with_capacity(names.len());
+        let sources = sources(&names, wanted);
         let mixed = mixed(wishes);
-        for name in names {
+        for (name, sources) in names.into_iter().zip(sources) {
             let (state, why) = match kept.get(name) {
                 Some(kept) => (kept.state, kept.why.clone()),
                 None => (State::Published, String::new()),
@@ -486,15 +485,15 @@ impl<P: Provider> Publisher<P> {
                 state,
                 why,
                 since: before.map_or_else(clock, |entry| entry.since),
-                sources: sources.remove(name).unwrap_or_default(),
+                sources,
             };
             if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
                 let publisher = &*self.config.name;
                 tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, "a name is wanted with addresses and as an alias: addresses come first");
             }
-            entries.insert(name.clone(), entry);
+            entries.push((name.clone(), entry));
         }
-        entries
+        Entries(entries)
     }
 
     /// Brings the gauges up to date.
@@ -564,7 +563,7 @@ impl ZoneState {
             schedule: Schedule::new(pace, Instant::now()),
             history: History::default(),
             report: Arc::default(),
-            ours: BTreeSet::new(),
+            ours: Vec::new(),
             is_known: false,
             held: BTreeSet::new(),
             confirmed: BTreeSet::new(),
@@ -576,6 +575,29 @@ impl ZoneState {
     fn confirm(&mut self) {
         self.confirmed.append(&mut self.held);
     }
+}
+
+/// Who wants each of some sorted names. The names of one source share their list.
+fn sources(names: &[&Name], wanted: &Wanted) -> Vec<Arc<Vec<String>>> {
+    let nobody = Arc::new(Vec::new());
+    let mut all = vec![nobody; names.len()];
+    for (source, wishes) in wanted {
+        let alone = Arc::new(vec![source.to_string()]);
+        for wish in wishes.iter() {
+            match names
+                .binary_search(&&wish.name)
+                .ok()
+                .and_then(|index| all.get_mut(index))
+            {
+                Some(known) if known.is_empty() => *known = Arc::clone(&alone),
+                Some(known) if known.last() != alone.last() => {
+                    Arc::make_mut(known).extend_from_slice(&alone)
+                }
+                _ => {}
+            }
+        }
+    }
+    all
 }
 
 /// The names that are wanted both with addresses and as aliases.

@@ -22,7 +22,7 @@ pub type Place = (Arc<str>, Name);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// The names that are wanted or left alone.
-    pub names: BTreeMap<Name, Entry>,
+    pub names: Entries,
     /// When all was last as it should be.
     pub success: Option<SystemTime>,
     /// What is wrong, and what to do about it.
@@ -30,6 +30,10 @@ pub struct Report {
     /// The member of the cluster that publishes, if it is not this one: that has the names.
     pub elsewhere: Option<String>,
 }
+
+/// What becomes of names, in their order. A map would take twice the memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Entries(pub(crate) Vec<(Name, Entry)>);
 
 /// What becomes of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +45,27 @@ pub struct Entry {
     /// Since when.
     pub since: SystemTime,
     /// Who wants it.
-    pub sources: Vec<String>,
+    pub sources: Arc<Vec<String>>,
+}
+
+// === impl Entries ===
+
+impl Entries {
+    /// That of a name.
+    pub fn get(&self, name: &Name) -> Option<&Entry> {
+        let index = self.0.binary_search_by(|(it, _)| it.cmp(name)).ok()?;
+        self.0.get(index).map(|(_, entry)| entry)
+    }
+
+    /// All, with their names.
+    pub fn all(&self) -> &[(Name, Entry)] {
+        &self.0
+    }
+
+    /// All, without their names.
+    pub fn values(&self) -> impl Iterator<Item = &Entry> {
+        self.0.iter().map(|(_, entry)| entry)
+    }
 }
 
 // === impl Reports ===

@@ -5,6 +5,7 @@
 //! a database need not change that.
 
 mod lookup;
+mod packed;
 mod session;
 pub(crate) mod update;
 
@@ -17,7 +18,6 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_tsig::Key;
-use portolan_zone::Zone;
 use tokio::time::Instant;
 
 use crate::failure::Failure;
@@ -26,6 +26,8 @@ use crate::provider::Applied;
 use crate::provider::Outcome;
 use crate::provider::Provider;
 use crate::provider::Questions;
+
+pub use packed::Packed;
 
 use session::Session;
 use update::Update;
@@ -76,7 +78,7 @@ pub struct Server {
 /// A zone that was listed.
 struct Listed {
     /// Its content.
-    zone: Arc<Zone>,
+    zone: Arc<Packed>,
     /// The serial that the server had before.
     serial: u32,
     /// When.
@@ -138,7 +140,11 @@ impl Rfc2136 {
     }
 
     /// Lists a zone.
-    async fn look(&mut self, zone: &Name, questions: &Questions) -> Result<Arc<Zone>, Failure> {
+    async fn look(
+        &mut self,
+        zone: &Name,
+        questions: &Questions<'_>,
+    ) -> Result<Arc<Packed>, Failure> {
         self.session = None;
         let (serial, soa) = self.begin(zone).await?;
         let Some(session) = &mut self.session else {
@@ -152,6 +158,7 @@ impl Rfc2136 {
             if let Some(listed) = self.listed.get(zone).filter(is_current) {
                 return Ok(Arc::clone(&listed.zone));
             }
+            self.listed.remove(zone);
             match session.transfer(zone).await {
                 Ok(content) => {
                     let content = Arc::new(content);
@@ -165,7 +172,6 @@ impl Rfc2136 {
                     return Ok(content);
                 }
                 Err(failure @ Failure::NoTransfer(..)) => {
-                    self.listed.remove(zone);
                     if self.closed.insert(zone.clone(), Instant::now()).is_none() {
                         tracing::warn!(
                             plugin = "publish",
@@ -273,13 +279,17 @@ impl Rfc2136 {
 }
 
 impl Provider for Rfc2136 {
-    type Content = Zone;
+    type Content = Packed;
 
     fn finds_all(&self, zone: &Name) -> bool {
         self.listed.contains_key(zone)
     }
 
-    async fn list(&mut self, zone: &Name, questions: &Questions) -> Result<Arc<Zone>, Failure> {
+    async fn list(
+        &mut self,
+        zone: &Name,
+        questions: &Questions<'_>,
+    ) -> Result<Arc<Packed>, Failure> {
         let listed = self.look(zone, questions).await;
         if let Err(failure) = &listed {
             self.heed(failure).await;

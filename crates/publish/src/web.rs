@@ -314,7 +314,7 @@ impl Provider for Web {
         self.settings.ownership != Ownership::None
     }
 
-    async fn list(&mut self, zone: &Name, _: &Questions) -> Result<Arc<Listing>, Failure> {
+    async fn list(&mut self, zone: &Name, _: &Questions<'_>) -> Result<Arc<Listing>, Failure> {
         let mut records = self.read(zone).await?;
         let has_shrunk = self
             .listed

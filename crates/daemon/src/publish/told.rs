@@ -74,7 +74,7 @@ impl Publishers {
                 elsewhere: report.elsewhere.clone(),
                 is_dry_run: directives.any(|it| it.dry_run && it.name == **publisher),
                 failure: failure(report),
-                names: report.names.len(),
+                names: report.names.all().len(),
                 published: count(State::Published),
                 held: count(State::Held),
                 contested: count(State::Contested),
@@ -120,7 +120,7 @@ impl Publishers {
         let within = zones.iter().filter(|(zone, _)| name.is_within(zone));
         let closest = within.max_by_key(|(zone, _)| zone.label_count());
         // Names that are in no zone are reported with one of them.
-        let listing = zones.values().find(|it| it.names.contains_key(name));
+        let listing = zones.values().find(|it| it.names.get(name).is_some());
         let Some(report) = listing
             .or(closest.map(|(_, it)| it))
             .or_else(|| zones.values().next().filter(|_| is_wanted))
@@ -155,7 +155,7 @@ fn failure(report: &Report) -> Option<PublishFailure> {
 fn zone((publisher, zone): &Place, report: &Report) -> ToldZone {
     let failure = report.failure.as_ref();
     let hint = failure.map(|(_, hint)| (*hint).to_owned());
-    let names = report.names.iter();
+    let names = report.names.all().iter();
     ToldZone {
         publisher: publisher.to_string(),
         zone: zone.to_string(),
@@ -176,7 +176,7 @@ fn name(name: String, entry: &Entry) -> ToldName {
         state: entry.state.to_string(),
         since: date(entry.since),
         why: Some(entry.why.clone()).filter(|why| !why.is_empty()),
-        sources: entry.sources.clone(),
+        sources: entry.sources.to_vec(),
     }
 }
 

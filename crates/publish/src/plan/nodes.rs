@@ -44,7 +44,9 @@ impl<'z> Nodes<'z> {
     /// Takes a zone.
     pub(super) fn of(zone: &'z dyn Content, settings: &'z Settings) -> Self {
         let mut sets: Vec<_> = zone.rrsets().collect();
-        sets.sort_by(|(one, _), (other, _)| one.cmp(other));
+        sets.sort_unstable_by(|one, other| {
+            (&one.0, one.1.rtype()).cmp(&(&other.0, other.1.rtype()))
+        });
         Self {
             apex: zone.apex(),
             zone,

@@ -18,7 +18,6 @@ use crate::model::Model;
 use crate::plan::MaxDelete;
 use crate::plan::tests::settings;
 use crate::plan::tests::wishes;
-use crate::provider::Questions;
 use crate::rfc2136::update::Update;
 
 /// A server that hands over no zones. Clones are the same.
@@ -68,13 +67,13 @@ impl Provider for Server {
         false
     }
 
-    async fn list(&mut self, zone: &Name, questions: &Questions) -> Result<Arc<Zone>, Failure> {
+    async fn list(&mut self, zone: &Name, questions: &Questions<'_>) -> Result<Arc<Zone>, Failure> {
         if self.is_down.load(Ordering::Relaxed) {
             return Err(Failure::Server(Rcode::SERVFAIL));
         }
         let mut found = self.model().clone();
         found.0.retain(|(owner, _), _| {
-            let mut asked = questions.0.iter();
+            let mut asked = questions.all().into_iter();
             owner == zone || asked.any(|(name, places)| name == owner || places.contains(owner))
         });
         Ok(Arc::new(found.zone()))

@@ -10,9 +10,10 @@ use portolan_proto::Rcode;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
-use portolan_zone::Zone;
 
 use super::Failure;
+use super::packed::Packed;
+use super::packed::Packer;
 use super::session::Session;
 use super::session::query;
 use crate::mark;
@@ -27,13 +28,13 @@ pub(super) async fn look_up(
     session: &mut Session,
     apex: &Name,
     soa: &Message,
-    questions: &Questions,
-) -> Result<Zone, Failure> {
+    questions: &Questions<'_>,
+) -> Result<Packed, Failure> {
     let mut records = found(soa, apex, Rtype::SOA);
     let mut wildcards = Wildcards::new();
-    for (name, places) in &questions.0 {
+    for (name, places) in questions.all() {
         let mut is_marked = false;
-        for place in places {
+        for place in &places {
             let texts = ask(session, place, Rtype::TXT).await?;
             // Others may come from a wildcard. If they do not, the server refuses our mark.
             let is_mark = |record: &ReplyRecord| {
@@ -58,10 +59,11 @@ pub(super) async fn look_up(
             }
         }
     }
-    let loaded = Zone::from_records(apex, records);
-    let loaded =
-        loaded.map_err(|mistake| Failure::Broken(portolan_zone::Broken::Mistake(mistake)))?;
-    Ok(loaded.zone)
+    let mut packer = Packer::new(apex.clone());
+    for record in records {
+        packer.add(&record.owner, record.rtype, record.ttl, &record.rdata)?;
+    }
+    Ok(packer.finish())
 }
 
 /// Whether a wildcard above a name has the same data.

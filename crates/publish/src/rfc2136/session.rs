@@ -17,9 +17,6 @@ use portolan_tsig::Exchange;
 use portolan_tsig::Key;
 use portolan_tsig::Unverified;
 use portolan_zone::Broken;
-use portolan_zone::Incoming;
-use portolan_zone::Progress;
-use portolan_zone::Zone;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -31,6 +28,8 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use super::Config;
 use super::Failure;
 use super::Server;
+use super::packed::Packed;
+use super::packed::Packer;
 
 /// A connection.
 pub(super) struct Session {
@@ -128,10 +127,10 @@ impl Session {
     }
 
     /// Has a zone handed over: all of it, or an error.
-    pub(super) async fn transfer(&mut self, apex: &Name) -> Result<Zone, Failure> {
+    pub(super) async fn transfer(&mut self, apex: &Name) -> Result<Packed, Failure> {
         let transferring = async {
             let mut question = self.send(query(apex, Rtype::AXFR)).await?;
-            let mut incoming = Incoming::new(apex.clone(), None);
+            let mut packer = Packer::new(apex.clone());
             loop {
                 let message = match self.receive(&mut question).await {
                     Err(Failure::NoUpdate(_, rcode)) => {
@@ -139,21 +138,11 @@ impl Session {
                     }
                     message => message?,
                 };
-                // To put a large zone together takes time.
-                let taken = tokio::task::spawn_blocking(move || {
-                    let progress = incoming.take(&message);
-                    (incoming, progress)
-                });
-                let (returned, progress) = taken.await.map_err(std::io::Error::other)?;
-                incoming = returned;
-                match progress {
-                    Ok(Progress::More) => {}
+                match packer.take(&message) {
+                    Ok(false) => {}
                     // RFC 8945 §5.3.1: the last message is signed.
-                    Ok(_) if !question.is_complete() => return Err(Failure::Unsigned),
-                    Ok(Progress::Whole(loaded)) => return Ok(loaded.zone),
-                    Ok(Progress::Changed(_) | Progress::Unchanged) => {
-                        return Err(Failure::Malformed("changes that were not asked for"));
-                    }
+                    Ok(true) if !question.is_complete() => return Err(Failure::Unsigned),
+                    Ok(true) => return Ok(packer.finish()),
                     Err(Broken::Refused(rcode @ (Rcode::REFUSED | Rcode::NOTAUTH))) => {
                         return Err(Failure::NoTransfer(apex.clone(), rcode));
                     }

@@ -1,0 +1,224 @@
+//! A zone in few octets. It is kept between cycles, and answers no queries.
+
+use portolan_proto::Class;
+use portolan_proto::Message;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_proto::Rrset;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_zone::Broken;
+use portolan_zone::MAX_OCTETS;
+use portolan_zone::MAX_RECORDS;
+
+use crate::plan::Content;
+
+/// A zone as the planner reads it. Types that are neither published nor marks have no data.
+#[derive(Debug)]
+pub struct Packed {
+    /// The name of the zone.
+    apex: Name,
+    /// Owners in wire form, each followed by its RRset.
+    octets: Vec<u8>,
+    /// Where each owner begins, where its RRset does, and where that ends.
+    spans: Vec<[usize; 3]>,
+}
+
+/// Collects the records of a zone, in any order.
+pub(super) struct Packer {
+    /// Each record as an RRset of its own.
+    records: Packed,
+    /// The serial that a transfer has begun with.
+    serial: Option<[u8; 4]>,
+}
+
+// === impl Packed ===
+
+impl Packed {
+    /// A zone without records.
+    fn new(apex: Name) -> Self {
+        Self {
+            apex,
+            octets: Vec::new(),
+            spans: Vec::new(),
+        }
+    }
+
+    /// An owner and its RRset.
+    fn at(&self, [begin, middle, end]: [usize; 3]) -> (&[u8], RrsetRef<'_>) {
+        let part = |from, to| self.octets.get(from..to).unwrap_or_default();
+        (part(begin, middle), RrsetRef::from_wire(part(middle, end)))
+    }
+
+    /// Appends an owner, and the RRset that `write` appends.
+    fn push(&mut self, owner: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
+        let begin = self.octets.len();
+        self.octets.extend_from_slice(owner);
+        write(&mut self.octets);
+        self.spans
+            .push([begin, begin + owner.len(), self.octets.len()]);
+    }
+}
+
+impl Content for Packed {
+    fn apex(&self) -> &Name {
+        &self.apex
+    }
+
+    fn rrsets(&self) -> Box<dyn Iterator<Item = (Name, RrsetRef<'_>)> + '_> {
+        Box::new(self.spans.iter().map(|span| {
+            let (owner, set) = self.at(*span);
+            // It was a name when it was packed.
+            (Name::from_wire(owner).unwrap_or_else(|_| Name::root()), set)
+        }))
+    }
+}
+
+// === impl Packer ===
+
+impl Packer {
+    /// It has no records yet.
+    pub(super) fn new(apex: Name) -> Self {
+        Self {
+            records: Packed::new(apex),
+            serial: None,
+        }
+    }
+
+    /// Takes the next message of a transfer, and says whether it was the last (RFC 5936 §2.2).
+    pub(super) fn take(&mut self, message: &Message) -> Result<bool, Broken> {
+        if message.rcode() != Rcode::NOERROR {
+            return Err(Broken::Refused(message.rcode()));
+        }
+        let mut is_over = None;
+        for record in message.records().filter(|it| it.section == Section::Answer) {
+            if is_over == Some(true) {
+                return Err(Broken::Malformed("it goes on behind its end"));
+            }
+            if record.class != Class::IN {
+                return Err(Broken::Malformed("a record of another class"));
+            }
+            let read = record.owner().zip(record.expanded_rdata());
+            let (owner, rdata) = read.ok_or(Broken::Malformed("a name cannot be read"))?;
+            is_over = Some(self.ends(&owner, record.rtype, &rdata)?);
+            self.add(&owner, record.rtype, record.ttl, &rdata)?;
+        }
+        is_over.ok_or(Broken::Malformed("a message without answers"))
+    }
+
+    /// Whether the next record of a transfer ends it.
+    fn ends(&mut self, owner: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, Broken> {
+        let is_soa = rtype == Rtype::SOA && *owner == self.records.apex;
+        // RFC 1035 §3.3.13: the serial is the first of five numbers at the end.
+        let numbers = rdata.last_chunk::<20>().filter(|_| is_soa);
+        match (
+            self.serial,
+            numbers.and_then(|it| it.first_chunk().copied()),
+        ) {
+            (None, None) => Err(Broken::Malformed("it does not begin with the SOA")),
+            (None, serial) => {
+                self.serial = serial;
+                Ok(false)
+            }
+            (Some(_), None) => Ok(false),
+            (first, last) if first == last => Ok(true),
+            _ => Err(Broken::Malformed("it ends with another SOA")),
+        }
+    }
+
+    /// Takes a record.
+    pub(super) fn add(
+        &mut self,
+        owner: &Name,
+        rtype: Rtype,
+        ttl: u32,
+        rdata: &[u8],
+    ) -> Result<(), Broken> {
+        if self.records.spans.len() >= MAX_RECORDS || self.records.octets.len() > MAX_OCTETS {
+            return Err(Broken::TooLarge);
+        }
+        let (is_sound, rdata) = match rtype {
+            Rtype::A => (rdata.len() == 4, rdata),
+            Rtype::AAAA => (rdata.len() == 16, rdata),
+            Rtype::CNAME | Rtype::PTR => (Name::from_wire(rdata).is_ok(), rdata),
+            Rtype::TXT => (true, rdata),
+            _ => (true, &[][..]),
+        };
+        if !is_sound {
+            return Err(Broken::Malformed("the data of a record cannot be read"));
+        }
+        self.records.push(owner.as_wire(), |out| {
+            Rrset::write_record(out, rtype, ttl, rdata);
+        });
+        Ok(())
+    }
+
+    /// The zone, without doubles and without what is outside of it.
+    pub(super) fn finish(mut self) -> Packed {
+        let mut spans = std::mem::take(&mut self.records.spans);
+        let records = &self.records;
+        let key = |span: &[usize; 3]| {
+            let (owner, set) = records.at(*span);
+            (owner, set.rtype())
+        };
+        let whole = |span: &[usize; 3]| (key(span), records.at(*span).1.rdata().next());
+        spans.retain(|it| Name::from_wire(key(it).0).is_ok_and(|it| it.is_within(&records.apex)));
+        spans.sort_unstable_by_key(whole);
+        spans.dedup_by_key(|span| whole(span));
+        let mut zone = Packed::new(records.apex.clone());
+        zone.octets.reserve_exact(records.octets.len());
+        zone.spans.reserve_exact(spans.len());
+        for set in spans.chunk_by(|one, other| key(one) == key(other)) {
+            zone.push(key(&set[0]).0, |out| {
+                for span in set {
+                    out.extend_from_slice(records.at(*span).1.as_wire());
+                }
+            });
+        }
+        zone
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Model;
+
+    #[test]
+    fn records_in_any_order_become_rrsets_of_the_zone() {
+        let mut packer = Packer::new(Model::apex());
+        for (name, octet) in [
+            ("b.example.org", 2),
+            ("a.example.org", 1),
+            ("b.example.net", 3),
+            ("b.example.org", 1),
+            ("b.example.org", 2),
+        ] {
+            packer
+                .add(&name.parse().unwrap(), Rtype::A, 60, &[octet; 4])
+                .unwrap();
+        }
+        assert!(packer.add(&Model::apex(), Rtype::A, 60, &[1; 5]).is_err());
+        let zone = packer.finish();
+        let sets: Vec<_> = zone
+            .rrsets()
+            .map(|(name, set)| format!("{name} {}", set.rdata().count()))
+            .collect();
+        assert_eq!(sets, ["a.example.org. 1", "b.example.org. 2"]);
+    }
+
+    #[test]
+    fn a_transfer_begins_and_ends_with_the_same_serial() {
+        let mut packer = Packer::new(Model::apex());
+        for (rtype, octet, ends) in [
+            (Rtype::TXT, 1, None),
+            (Rtype::SOA, 1, Some(false)),
+            (Rtype::TXT, 1, Some(false)),
+            (Rtype::SOA, 2, None),
+            (Rtype::SOA, 1, Some(true)),
+        ] {
+            assert_eq!(packer.ends(&Model::apex(), rtype, &[octet; 22]).ok(), ends);
+        }
+    }
+}
