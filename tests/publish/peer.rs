@@ -100,6 +100,20 @@ impl Kind {
         Self::Bind.launch(launch, port, ZONE)
     }
 
+    /// Starts BIND with the reverse zone of 192.0.2.0/24 too, in which .9 has a name.
+    pub(super) fn bind_with_reverse() -> anyhow::Result<Peer> {
+        let port = free_port();
+        let statement = "zone \"2.0.192.in-addr.arpa\" { type primary; file \"reverse.db\"; \
+                         allow-transfer { key portolan; }; allow-update { key portolan; }; };";
+        let zone = "$TTL 300\n@ SOA ns.example.org. admin 1 3600 600 86400 60\n\
+                    @ NS ns.example.org.\n9 PTR hand.example.org.\n";
+        Self::Bind.launch(
+            bind(port, statement, "").file("reverse.db", zone),
+            port,
+            ZONE,
+        )
+    }
+
     /// Runs it, and waits until it has the zone.
     fn launch(self, launch: Launch, port: u16, zone: &str) -> anyhow::Result<Peer> {
         let process = launch.file("zone.db", zone).start()?;

@@ -157,3 +157,37 @@ fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()
     ensure!(peer.look_up("app.example.org", "A")? == "198.51.100.7");
     Ok(())
 }
+
+#[test]
+fn an_address_points_back_to_one_of_its_names() -> anyhow::Result<()> {
+    if !Kind::Bind.is_there() {
+        return Ok(());
+    }
+    let peer = Kind::bind_with_reverse()?;
+    for line in ["", "no_axfr"] {
+        let lines = format!(
+            "zone 2.0.192.in-addr.arpa\ntypes A PTR\ndebounce 0s\nexclude 0.example.org\n{line}"
+        );
+        let publisher = Publisher::start(peer.addr(), &lines)?;
+        let engine = publisher.engine.control();
+        engine.run(container(
+            "b",
+            "b.example.org,*.b.example.org,0.example.org",
+            "192.0.2.7,192.0.2.9",
+        ));
+        engine.run(container("a", "a.example.org", "192.0.2.7"));
+        publisher.await_line(&["9.2.0.192.in-addr.arpa", "manual"])?;
+        for id in ["a", "b"] {
+            peer.await_values(
+                "7.2.0.192.in-addr.arpa",
+                "PTR",
+                &format!("{id}.example.org."),
+            )?;
+            engine.destroy(id);
+        }
+        peer.await_values("7.2.0.192.in-addr.arpa", "PTR", "")?;
+        peer.await_values("_portolan-ptr.7.2.0.192.in-addr.arpa", "TXT", "")?;
+        peer.await_values("9.2.0.192.in-addr.arpa", "PTR", "hand.example.org.")?;
+    }
+    Ok(())
+}

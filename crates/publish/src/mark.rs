@@ -14,13 +14,13 @@ pub use sealed::Seal;
 pub use sealed::SealError;
 
 /// The types that are published.
-pub(crate) const PUBLISHED: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
+pub(crate) const PUBLISHED: [Rtype; 4] = [Rtype::A, Rtype::AAAA, Rtype::CNAME, Rtype::PTR];
 
 /// Where we have our marks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
     /// The label before the marks of each type.
-    labels: [(Rtype, String); 3],
+    labels: [(Rtype, String); 4],
     /// Stands for `*` in the names of marks: a wildcard in the middle of a name is none.
     wildcard: String,
 }
@@ -52,6 +52,17 @@ pub struct Affixes {
     pub suffix: String,
     /// In the place of `*`.
     pub wildcard: String,
+}
+
+/// The types that are published at a name, the alias last. A reverse name has no addresses.
+pub(crate) fn types(name: &Name) -> impl Iterator<Item = Rtype> + use<> {
+    let is_below = |zone: &[u8]| name.as_wire().ends_with(zone);
+    let types: &[Rtype] = match is_below(b"\x07in-addr\x04arpa\0") || is_below(b"\x03ip6\x04arpa\0")
+    {
+        true => &[Rtype::PTR, Rtype::CNAME],
+        false => &[Rtype::A, Rtype::AAAA, Rtype::CNAME],
+    };
+    types.iter().copied()
 }
 
 /// The text of our marks.

@@ -10,6 +10,7 @@ mod goal;
 mod judge;
 mod networks;
 mod nodes;
+mod reverse;
 mod scope;
 
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ use crate::mark::Seal;
 pub use goal::Target;
 pub use networks::Network;
 pub use networks::Networks;
+pub(crate) use reverse::add_pointers;
 pub use scope::Domain;
 pub use scope::Scope;
 
@@ -415,6 +417,7 @@ impl Set {
                 Rtype::A => Rdata::A(<[u8; 4]>::try_from(rdata).ok()?.into()),
                 Rtype::AAAA => Rdata::Aaaa(<[u8; 16]>::try_from(rdata).ok()?.into()),
                 Rtype::CNAME => Rdata::Cname(Name::from_wire(rdata).ok()?),
+                Rtype::PTR => Rdata::Ptr(Name::from_wire(rdata).ok()?),
                 _ => return None,
             })
         });

@@ -94,7 +94,7 @@ impl Questions<'_> {
         };
         let places = |name: &Name| {
             let mut places = BTreeSet::new();
-            for rtype in mark::PUBLISHED {
+            for rtype in mark::types(name) {
                 places.extend(settings.places.of(name, rtype));
                 places.extend(
                     settings

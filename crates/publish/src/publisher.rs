@@ -28,6 +28,7 @@ use crate::plan::Op;
 use crate::plan::Plan;
 use crate::plan::Settings;
 use crate::plan::State;
+use crate::plan::add_pointers;
 use crate::plan::plan;
 use crate::provider::Applied;
 use crate::provider::Outcome;
@@ -297,6 +298,7 @@ impl<P: Provider> Publisher<P> {
     fn all_wanted(&self) -> Wanted {
         let mut wanted = self.wanted.borrow().clone();
         wanted.extend(self.others.wanted.iter().flat_map(|it| Wanted::clone(it)));
+        add_pointers(&mut wanted, &self.config.zones, &self.config.settings);
         wanted
     }
 

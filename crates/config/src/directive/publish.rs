@@ -51,7 +51,7 @@ pub(crate) const FORM: Form = Form::new("publish rfc2136|cloudflare|gandi|webhoo
         Property::words("exclude DOMAIN..."),
         Property::word("match PATTERN"),
         Property::word("exclude_match PATTERN"),
-        Property::words("types A|AAAA|CNAME..."),
+        Property::words("types A|AAAA|CNAME|PTR..."),
         Property::words("networks NETWORK|public|any..."),
         Property::words("exclude_networks NETWORK|public..."),
         Property::words("target ADDRESS...|NAME"),

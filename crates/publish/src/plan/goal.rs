@@ -15,6 +15,7 @@ use super::Network;
 use super::Set;
 use super::Settings;
 use super::State;
+use crate::mark;
 
 /// What is published in the place of addresses that others are not told.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +40,7 @@ pub(super) struct Goals<'w> {
 /// What a name is to have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// Addresses, by type.
+    /// Addresses by type, or the name that an address has.
     Addresses(BTreeMap<Rtype, Set>),
     /// To be an alias of one of these.
     Alias {
@@ -98,6 +99,11 @@ impl<'w> Goals<'w> {
             for wish in wishes {
                 merged.add(wish, settings);
             }
+            let count = merged.data.len();
+            merged
+                .data
+                .retain(|value| mark::types(name).any(|it| it == value.rtype()));
+            merged.has_other_type |= merged.data.len() < count;
             // That of an alias is the longest.
             if settings.places.of(name, Rtype::CNAME).is_none() {
                 let why = "its name leaves no room for the mark that says that it is ours";
@@ -139,11 +145,10 @@ impl Merged {
             let address = match value {
                 Rdata::A(v4) => IpAddr::V4(*v4),
                 Rdata::Aaaa(v6) => IpAddr::V6(*v6),
-                Rdata::Cname(_) => {
+                Rdata::Cname(_) | Rdata::Ptr(_) => {
                     self.put(value.clone(), settings);
                     continue;
                 }
-                Rdata::Ptr(_) => continue,
             };
             if settings.networks.have(address) {
                 self.put(value.clone(), settings);
@@ -178,7 +183,8 @@ impl Merged {
         let is_public = |value: &Rdata| match value {
             Rdata::A(v4) => Network::Public.has((*v4).into()),
             Rdata::Aaaa(v6) => Network::Public.has(v6.to_canonical()),
-            Rdata::Cname(_) | Rdata::Ptr(_) => true,
+            Rdata::Cname(_) => true,
+            Rdata::Ptr(_) => false,
         };
         settings.proxied.as_ref().is_some_and(|domains| {
             let by_default = || domains.iter().any(|domain| domain.has(name));
@@ -203,6 +209,8 @@ impl Merged {
         for value in self.data {
             match value {
                 Rdata::Cname(name) => drop(targets.insert(name)),
+                // Of the names of an address one is enough, and a host may have thousands.
+                Rdata::Ptr(_) if sets.contains_key(&Rtype::PTR) => {}
                 address => {
                     let set = sets.entry(address.rtype()).or_insert_with(|| empty.clone());
                     set.data.push(address);

@@ -18,7 +18,7 @@ use super::State;
 use super::goal::Goal;
 use super::nodes::Holder;
 use super::nodes::Nodes;
-use crate::mark::PUBLISHED;
+use crate::mark;
 
 /// Decides about names.
 pub(super) struct Judge<'a> {
@@ -60,7 +60,9 @@ impl Judge<'_> {
                        would see it here";
             return Verdict::keep(State::Outside, why.to_owned());
         }
-        let mut held = PUBLISHED.map(|rtype| self.held(name, rtype));
+        let mut held: Vec<Held> = mark::types(name)
+            .map(|rtype| self.held(name, rtype))
+            .collect();
         if self.settings.ownership == Ownership::None {
             // Without marks, a record that is as we would write it counts as written by us.
             for held in held.iter_mut().filter(|held| held.is_unmarked(goal)) {
@@ -75,7 +77,9 @@ impl Judge<'_> {
 
     /// What becomes of a name that nobody wants any more.
     pub(super) fn unwanted(&self, name: &Name) -> Option<Change> {
-        let held = PUBLISHED.map(|rtype| self.held(name, rtype));
+        let held: Vec<Held> = mark::types(name)
+            .map(|rtype| self.held(name, rtype))
+            .collect();
         let parts = held.iter().filter(|held| self.has(held.rtype));
         let parts = parts.filter_map(|held| held.part(None)).collect();
         self.change(name, parts, &held)
@@ -98,8 +102,10 @@ impl Judge<'_> {
 
     /// A name with addresses. Those of both families are one matter: if one is not ours, the
     /// other is not created.
-    fn addresses(&self, name: &Name, sets: &BTreeMap<Rtype, Set>, held: &[Held; 3]) -> Verdict {
-        let [.., alias] = held;
+    fn addresses(&self, name: &Name, sets: &BTreeMap<Rtype, Set>, held: &[Held]) -> Verdict {
+        let [.., alias] = held else {
+            return Verdict::default();
+        };
         let blocked = held.iter().find_map(|held| {
             let is_wanted = sets.contains_key(&held.rtype);
             held.blocks(is_wanted)
@@ -135,13 +141,7 @@ impl Judge<'_> {
     }
 
     /// A name that is an alias, beside which nothing else may be (RFC 1034 §3.6.2).
-    fn alias(
-        &self,
-        name: &Name,
-        targets: &BTreeSet<Name>,
-        empty: &Set,
-        held: &[Held; 3],
-    ) -> Verdict {
+    fn alias(&self, name: &Name, targets: &BTreeSet<Name>, empty: &Set, held: &[Held]) -> Verdict {
         if name == self.nodes.apex() && !self.settings.has_apex_alias {
             let why = "a zone cannot be an alias itself: give it addresses";
             return Verdict::keep(State::Conflict, why.to_owned());
@@ -150,13 +150,15 @@ impl Judge<'_> {
         let is_beside = |rtype: &Rtype| {
             // A provider answers an alias at the apex with addresses, beside all that is there.
             let is_fine = BESIDE.contains(rtype) || is_apex;
-            !PUBLISHED.contains(rtype) && !is_fine
+            held.iter().all(|held| held.rtype != *rtype) && !is_fine
         };
         if let Some(rtype) = self.nodes.types(name).find(is_beside) {
             let why = format!("an alias cannot stand beside its record of type {rtype}");
             return Verdict::keep(State::Conflict, why);
         }
-        let [addresses @ .., alias] = held;
+        let [addresses @ .., alias] = held else {
+            return Verdict::default();
+        };
         let blocked = addresses.iter().find_map(|held| match held.holder {
             Holder::Us(_) if self.has(held.rtype) => None,
             Holder::Us(_) | Holder::Nobody | Holder::Before(..) if held.set.is_some() => {
@@ -201,7 +203,7 @@ impl Judge<'_> {
 
     /// The change of these parts, if there is one. Marks of other programs go with it that
     /// no type needs any more.
-    fn change(&self, name: &Name, mut parts: Vec<Part>, held: &[Held; 3]) -> Option<Change> {
+    fn change(&self, name: &Name, mut parts: Vec<Part>, held: &[Held]) -> Option<Change> {
         parts.shrink_to_fit();
         let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
         let mut retired: Vec<Proof> = Vec::new();

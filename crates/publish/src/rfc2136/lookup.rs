@@ -17,7 +17,6 @@ use super::packed::Packer;
 use super::session::Session;
 use super::session::query;
 use crate::mark;
-use crate::mark::PUBLISHED;
 use crate::provider::Questions;
 
 /// What wildcards above names have, by their names and types.
@@ -45,7 +44,7 @@ pub(super) async fn look_up(
                 records.extend(texts);
             }
         }
-        for rtype in PUBLISHED {
+        for rtype in mark::types(name) {
             let sets = ask(session, name, rtype).await?;
             if sets.is_empty() {
                 continue;

@@ -96,10 +96,11 @@ impl Update {
         let takes_place = alias.is_some() && addresses.clone().any(|part| part.before.is_some());
         if let Some(alias) = alias.filter(|alias| alias.before.is_none()) {
             if takes_place {
-                let missing = ADDRESSES
+                let missing = OTHERS
                     .iter()
+                    .chain(&ADDRESSES)
                     .filter(|rtype| part_of(**rtype).filter(is_there).is_none());
-                let others = OTHERS.iter().chain(missing).chain([&alias.rtype]);
+                let others = missing.chain([&alias.rtype]);
                 let none = others.map(|rtype| Prerequisite::NoSet(name.clone(), *rtype));
                 update.prerequisites.extend(none);
                 // A server that signs the zone loses the alias if only the addresses go.
@@ -113,7 +114,7 @@ impl Update {
         let comes = |part: &Part| part.before.is_none() && part.after.is_some();
         if alias.is_none() && change.parts.iter().any(comes) {
             let is_known = |rtype: &Rtype| part_of(*rtype).filter(is_there).is_some();
-            let free = mark::PUBLISHED.into_iter();
+            let free = mark::types(name);
             let none = free.filter(|rtype| !is_known(rtype));
             let none = none.map(|rtype| Prerequisite::NoSet(name.clone(), rtype));
             update.prerequisites.extend(none);

@@ -98,7 +98,7 @@ impl Gandi {
         let (name, rtype, zone) = (bare(&step.key.0), step.key.1, bare(apex));
         let name = name.strip_suffix(&format!(".{zone}")).unwrap_or("@");
         let values = step.values.iter().map(|value| match rtype {
-            Rtype::CNAME => format!("{}.", value.trim_end_matches('.')),
+            Rtype::CNAME | Rtype::PTR => format!("{}.", value.trim_end_matches('.')),
             _ => value.clone(),
         });
         let mut body = json!({ "rrset_ttl": step.ttl, "rrset_values": values.collect::<Vec<_>>() });
@@ -164,7 +164,7 @@ fn record(item: &Value, apex: &Name) -> Option<(Key, Record)> {
     let name = listing::name(&full(item["rrset_name"].as_str()?))?;
     let rtype = listing::rtype(&item["rrset_type"]);
     let mut values = listing::texts(&item["rrset_values"]);
-    if rtype == Rtype::CNAME {
+    if matches!(rtype, Rtype::CNAME | Rtype::PTR) {
         values = values.iter().map(|value| full(value)).collect();
     }
     let record = Record {

@@ -156,6 +156,7 @@ pub(super) fn data(rtype: Rtype, records: &[Record]) -> BTreeSet<Rdata> {
     let value = |text: &str| match rtype {
         Rtype::A => Rdata::A(text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED)),
         Rtype::AAAA => Rdata::Aaaa(text.parse().unwrap_or(Ipv6Addr::UNSPECIFIED)),
+        Rtype::PTR => Rdata::Ptr(name(text).unwrap_or_else(Name::root)),
         _ => Rdata::Cname(name(text).unwrap_or_else(Name::root)),
     };
     let texts = records.iter().flat_map(|record| &record.values);

@@ -123,14 +123,14 @@ pub(super) fn domain(text: &str) -> Result<PublishDomain, String> {
     })
 }
 
-/// The types that are published.
+/// The types that are published by default.
 pub(super) const TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
 
 /// A type that is published.
 pub(super) fn rtype(text: &str) -> Result<Rtype, String> {
     let rtype = text.parse::<Rtype>().ok();
-    let known = rtype.filter(|rtype| TYPES.contains(rtype));
-    known.ok_or_else(|| format!("'{text}' is not published: A, AAAA and CNAME are"))
+    let known = rtype.filter(|rtype| TYPES.contains(rtype) || *rtype == Rtype::PTR);
+    known.ok_or_else(|| format!("'{text}' is not published: A, AAAA, CNAME and PTR are"))
 }
 
 /// Some addresses.
