@@ -535,6 +535,33 @@ fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
     publisher.await_line(&["gandi", "personal access token"])
 }
 
+#[test]
+fn marks_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for (account, suffix, place) in [
+        ("gandi", "-own-%{record_type}", "app-own-a"),
+        ("webhook", ".%{record_type}.own", "_any.a.own"),
+    ] {
+        let app = container(
+            "app",
+            "app.example.org,*.example.org,example.org",
+            "198.51.100.1",
+        );
+        let publisher = Publisher::with(
+            &mock.directive(account, &format!("txt_suffix {suffix}")),
+            [app],
+        )?;
+        publisher.await_line(&["\"name\":\"example.org.", "no room for the mark"])?;
+        ensure!(mock.values(account, place)?.contains(MARK));
+        ensure!(mock.control(account, "zone")?.lines().count() == 4);
+        publisher.engine.control().destroy("app");
+        mock.await_zone(account, "")?;
+    }
+    Ok(())
+}
+
 /// A container that wants its own name below `example.org`.
 fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)

@@ -19,8 +19,10 @@ pub(crate) const PUBLISHED: [Rtype; 4] = [Rtype::A, Rtype::AAAA, Rtype::CNAME, R
 /// Where we have our marks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
-    /// The label before the marks of each type.
+    /// The label before the marks of each type, or their suffix.
     labels: [(Rtype, String); 4],
+    /// Whether those end the first label of the name.
+    is_suffix: bool,
     /// Stands for `*` in the names of marks: a wildcard in the middle of a name is none.
     wildcard: String,
 }
@@ -108,6 +110,19 @@ pub(crate) fn rdata(text: &str) -> Vec<u8> {
     rdata
 }
 
+/// A name without the suffix that stands behind its first label.
+fn without_suffix(place: &Name, suffix: &str) -> Option<Name> {
+    let (mut labels, mut parts) = (place.labels(), suffix.split('.').map(str::as_bytes));
+    let mut wire = Vec::new();
+    push(labels.next()?.strip_suffix(parts.next()?)?, &mut wire);
+    if !parts.all(|part| labels.next() == Some(part)) {
+        return None;
+    }
+    labels.for_each(|label| push(label, &mut wire));
+    wire.push(0);
+    Name::from_wire(&wire).ok()
+}
+
 /// Appends a string of 255 octets at most, with its length.
 fn push(string: &[u8], out: &mut Vec<u8>) {
     out.push(u8::try_from(string.len()).unwrap_or_default());
@@ -122,7 +137,16 @@ impl Places {
         let label = |rtype: Rtype| label.replace(TYPE, &rtype.to_string().to_ascii_lowercase());
         Self {
             labels: PUBLISHED.map(|rtype| (rtype, label(rtype))),
+            is_suffix: false,
             wildcard: wildcard.to_owned(),
+        }
+    }
+
+    /// Marks whose first label is that of their name with a `suffix`, which may have dots.
+    pub fn behind(suffix: &str, wildcard: &str) -> Self {
+        Self {
+            is_suffix: true,
+            ..Self::new(suffix, wildcard)
         }
     }
 
@@ -131,26 +155,35 @@ impl Places {
     pub(crate) fn of(&self, name: &Name, rtype: Rtype) -> Option<Name> {
         let (_, label) = self.labels.iter().find(|(known, _)| *known == rtype)?;
         let mut wire = Vec::with_capacity(label.len() + name.as_wire().len() + 4);
-        push(label.as_bytes(), &mut wire);
-        match name.labels().next()? {
-            b"*" => {
-                push(self.wildcard.as_bytes(), &mut wire);
-                wire.extend_from_slice(name.as_wire().get(2..)?);
-            }
-            first if first == self.wildcard.as_bytes() => return None,
-            _ => wire.extend_from_slice(name.as_wire()),
+        let first = name.labels().next()?;
+        let rest = name.as_wire().get(1 + first.len()..)?;
+        let first = match first {
+            b"*" => self.wildcard.as_bytes(),
+            _ if first == self.wildcard.as_bytes() => return None,
+            _ => first,
+        };
+        if self.is_suffix {
+            let mut labels = label.split('.').map(str::as_bytes);
+            push(&[first, labels.next()?].concat(), &mut wire);
+            labels.for_each(|label| push(label, &mut wire));
+        } else {
+            push(label.as_bytes(), &mut wire);
+            push(first, &mut wire);
         }
+        wire.extend_from_slice(rest);
         Name::from_wire(&wire).ok()
     }
 
     /// The name and type that a mark would be of.
     pub(crate) fn marked(&self, place: &Name) -> Option<(Name, Rtype)> {
         let label = place.labels().next()?;
-        let (rtype, _) = self
-            .labels
-            .iter()
-            .find(|(_, known)| known.as_bytes() == label)?;
-        let name = place.parent()?;
+        let (name, rtype) = self.labels.iter().find_map(|(rtype, known)| {
+            let name = match self.is_suffix {
+                true => without_suffix(place, known)?,
+                false => (known.as_bytes() == label).then(|| place.parent())??,
+            };
+            Some((name, rtype))
+        })?;
         let is_wildcard = name.labels().next()? == self.wildcard.as_bytes();
         let name = match is_wildcard {
             true => name.parent()?.wildcard_child()?,

@@ -71,6 +71,7 @@ pub(crate) const FORM: Form = Form::new("publish rfc2136|cloudflare|gandi|webhoo
         Property::word("adopt_key_file FILE"),
         Property::word("ownership txt|comment|none"),
         Property::word("txt_prefix PREFIX"),
+        Property::word("txt_suffix SUFFIX"),
         Property::word("txt_wildcard LABEL"),
         Property::zones("tls [CA-FILE]"),
         Property::word("token_file FILE"),
@@ -103,6 +104,8 @@ pub struct Publish {
     pub ownership: PublishOwnership,
     /// The first label of marks, in which `%{record_type}` stands for the type.
     pub txt_label: String,
+    /// What ends the first label of marks instead. Default nothing.
+    pub txt_suffix: Option<String>,
     /// Stands for `*` in the names of marks.
     pub txt_wildcard: String,
     /// Whether the servers are spoken to over TLS. Default no.
@@ -278,6 +281,7 @@ impl Publish {
             sharing_id: None,
             ownership: PublishOwnership::Txt,
             txt_label: "_portolan-%{record_type}".to_owned(),
+            txt_suffix: None,
             txt_wildcard: "_any".to_owned(),
             tls: false,
             authorities: None,
@@ -338,6 +342,12 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         if !pending.has_zone && provider == PublishProvider::Rfc2136 {
             let message = "no zone: write 'zone ZONE' into the braces";
             scope.error_at(&directive.name, message);
+        }
+        if publish.txt_suffix.is_some() && publish.txt_label != Publish::new().txt_label {
+            scope.error_at(
+                &directive.name,
+                "write 'txt_prefix' or 'txt_suffix', not both",
+            );
         }
         publish.zones.sort();
         publish.zones.dedup();

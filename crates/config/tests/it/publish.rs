@@ -291,7 +291,12 @@ fn mistakes_about_a_provider_have_a_remedy() {
         ("gandi", "ownership comment", "is for cloudflare"),
         ("gandi", "sharing_id a&b", "1 to 63 of"),
         ("webhook", "txt_prefix mark.", "portolan-%{record_type}."),
-        ("webhook", "txt_suffix -mark", "write 'txt_prefix'"),
+        ("webhook", "txt_suffix -mark", "-portolan-%{record_type}"),
+        (
+            "webhook",
+            "txt_suffix -%{record_type}\ntxt_prefix %{record_type}.",
+            "not both",
+        ),
         ("rfc2136 192.0.2.1", "tls /nowhere", "/nowhere"),
     ] {
         assert_refused(&at(provider, line), &[fragment]);

@@ -92,7 +92,10 @@ fn settings(from: &config::Publish) -> Settings {
             PublishOwnership::Comment => Ownership::Comment,
             PublishOwnership::None => Ownership::None,
         },
-        places: Places::new(&from.txt_label, &from.txt_wildcard),
+        places: match &from.txt_suffix {
+            Some(suffix) => Places::behind(suffix, &from.txt_wildcard),
+            None => Places::new(&from.txt_label, &from.txt_wildcard),
+        },
         has_apex_alias: is_cloudflare,
         max_delete: match from.max_delete {
             config::PublishLimit::Share(percent) => MaxDelete::Share(percent),

@@ -105,7 +105,14 @@ impl<'w> Goals<'w> {
                 .retain(|value| mark::types(name).any(|it| it == value.rtype()));
             merged.has_other_type |= merged.data.len() < count;
             // That of an alias is the longest.
-            if settings.places.of(name, Rtype::CNAME).is_none() {
+            let place = settings.places.of(name, Rtype::CNAME);
+            // With a suffix it stands beside its name, and that of an apex in another zone.
+            let fits = |it: Name| {
+                it.is_within(name)
+                    || name.is_wildcard()
+                    || it.is_within(zone.apex()) && zone.takes(&it)
+            };
+            if !place.is_some_and(fits) {
                 let why = "its name leaves no room for the mark that says that it is ours";
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Outside, why);

@@ -34,6 +34,9 @@ pub(super) async fn look_up(
     for (name, places) in questions.all() {
         let mut is_marked = false;
         for place in &places {
+            if !place.is_within(apex) {
+                continue;
+            }
             let texts = ask(session, place, Rtype::TXT).await?;
             // Others may come from a wildcard. If they do not, the server refuses our mark.
             let is_mark = |record: &ReplyRecord| {

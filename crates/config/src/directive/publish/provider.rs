@@ -158,12 +158,7 @@ pub(super) fn read_property(
         "ownership" => publish.ownership = read(words, |text| ownership(text, publish.provider))?,
         "txt_prefix" => publish.txt_label = read(words, prefix)?,
         "txt_wildcard" => publish.txt_wildcard = read(words, label)?,
-        "txt_suffix" => {
-            return Err(words.error(
-                "a mark with a suffix cannot stand for the zone itself: write 'txt_prefix', and \
-                 'adopt' for marks that are there",
-            ));
-        }
+        "txt_suffix" => publish.txt_suffix = Some(read(words, suffix)?),
         "names" => {
             return Err(words.error(
                 "only what a label asks for is published: leave it out, and label containers \
@@ -236,6 +231,20 @@ fn prefix(text: &str) -> Result<String, String> {
     good.ok_or_else(|| {
         format!("write one label with the type and a final dot, as in portolan-{TYPE}.")
     })
+}
+
+/// A suffix. The sign before the type keeps `appaaa` with `a` apart from `app` with `aaaa`.
+fn suffix(text: &str) -> Result<String, String> {
+    let has_type = text
+        .split_once(TYPE)
+        .is_some_and(|(before, _)| before.ends_with(['-', '_', '.']));
+    let longest = format!("x{}", text.replace(TYPE, "cname"));
+    match has_type && longest.split('.').all(|it| label(it).is_ok()) {
+        true => Ok(text.to_owned()),
+        false => Err(format!(
+            "write the type behind one of - _ . and no final dot, as in -portolan-{TYPE}"
+        )),
+    }
 }
 
 /// A word that fits into a name and into a URL.
