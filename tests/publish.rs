@@ -1,6 +1,7 @@
 //! Names of containers in the zones of BIND, Knot DNS and PowerDNS, and at mocks of the
 //! providers that speak HTTP.
 
+mod all;
 mod beside;
 mod command;
 mod environment;

@@ -9,7 +9,6 @@ use portolan_testkit::process::pause;
 use super::site::DETECTION;
 use super::site::on_hosts;
 use super::site::on_loopback;
-use crate::observe::http::get;
 use crate::publish::mock::Mock;
 use crate::publish::site::container;
 use crate::publish::site::eventually;
@@ -39,8 +38,9 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     await_active(&cluster, &[true, false])?;
     for (number, state) in [(0, "\"published\""), (1, "\"elsewhere\"")] {
         eventually(|| {
-            let port = cluster.node(number).place().admin.port();
-            let (_, told) = get(port, "/api/v1/explain?name=n3.example.org")?;
+            let (_, told) = cluster
+                .node(number)
+                .get("/api/v1/explain?name=n3.example.org")?;
             ensure!(told.contains(state), "{told}");
             Ok(())
         })?;
@@ -198,6 +198,30 @@ fn publishers_of_different_names_do_not_stand_in_for_each_other() -> anyhow::Res
     ));
     mock.await_values(AT, "one", "A 10.0.0.1")?;
     mock.await_values(AT, "two", "A 10.0.0.1")
+}
+
+#[test]
+fn names_of_the_files_of_a_standby_are_published() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let mut cluster = on_loopback(2)?;
+    prepare(&mut cluster, &mock.directive(AT, "names all"));
+    let hosts = "hosts /dev/null {\n10.0.0.7 nas.example.org\nfallthrough\n}";
+    cluster
+        .node_mut(1)
+        .settings
+        .directives
+        .push(hosts.to_owned());
+    cluster.node_mut(0).start()?;
+    mock.await_values(AT, "n1", "A 10.0.0.1")?;
+    cluster.node_mut(1).start()?;
+    mock.await_values(AT, "nas", "A 10.0.0.7")?;
+    await_active(&cluster, &[true, false])?;
+    cluster.node(1).control().destroy("app");
+    mock.await_values(AT, "n2", "")?;
+    ensure!(mock.values(AT, "nas")? == "A 10.0.0.7");
+    Ok(())
 }
 
 /// Gives each node a directive, a name of its own, and one of all.

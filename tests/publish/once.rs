@@ -114,7 +114,7 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
 }
 
 /// Runs `portolan publish`, which has to end with a code.
-fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<Ended> {
+pub(super) fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<Ended> {
     let (corefile, key) = (Ports::choose().fill(corefile), key_file());
     let files = [
         ("Corefile", &*corefile),

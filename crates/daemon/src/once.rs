@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use portolan_config::{Config, ServerBlock};
 use portolan_feed::Wishes;
 use portolan_publish::Ending;
@@ -14,6 +14,7 @@ use tokio::runtime::{Builder, Handle};
 use crate::cli::{Options, PublishArgs};
 use crate::load::Origin;
 use crate::parts::Parts;
+use crate::publish::{Gatherer, lead};
 use crate::run;
 use crate::source::Source;
 use crate::terminal::complain;
@@ -82,19 +83,20 @@ async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyho
     worst.context("the configuration has no 'publish': name the right one with --conf")
 }
 
-/// What the containers of a block want, once all its engines have listed them.
+/// What the sources of a block want, once all have been read.
 async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes> {
     ensure!(
         block.docker_cluster.iter().all(|it| !it.cluster.enabled),
         "--once would delete the names of the other members of the cluster: let the servers \
          publish, with 'dry_run' for a trial"
     );
+    let mut sources = Vec::new();
     for config in parts.directives.sources(block) {
         let layer = parts.layers.number(|_| true);
         let source = Source::start(&*config, layer, &[], &parts.sources).await?;
-        let Some(wishes) = source.wishes() else {
+        if source.wishes().is_none() {
             continue;
-        };
+        }
         let loaded = tokio::time::timeout(PATIENCE, source.loaded()).await;
         for load in source.loads() {
             let mut is_complete = load.is_complete.clone();
@@ -104,7 +106,14 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
                 "the engine has not listed its containers: check 'docker_socket'"
             );
         }
-        return Ok(wishes.clone());
+        sources.push(source);
     }
-    bail!("there is nothing to publish: the block has no 'docker-cluster'")
+    let sources: Vec<&Source> = sources.iter().collect();
+    if let Some(gatherer) = Gatherer::new(block, &sources) {
+        let mut is_gathered = gatherer.is_gathered();
+        parts.publishers.gather([gatherer]);
+        is_gathered.wait_for(|is| *is).await?;
+    }
+    let wishes = lead(&sources).and_then(Source::wishes).cloned();
+    wishes.context("there is nothing to publish: the block has no 'docker-cluster'")
 }

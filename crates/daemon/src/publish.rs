@@ -1,6 +1,7 @@
 //! The `publish` directive: names for other DNS servers.
 
 mod command;
+mod gather;
 mod routes;
 mod told;
 mod translate;
@@ -24,6 +25,7 @@ use crate::flush::Caches;
 use crate::source::Source;
 
 pub(crate) use self::command::publish;
+pub(crate) use self::gather::{Answered, Gatherer, lead, of_all_names};
 pub(crate) use self::routes::routes;
 pub(crate) use self::told::ToldZone;
 
@@ -43,6 +45,8 @@ struct Shared {
     caches: Caches,
     /// Those that run.
     running: Mutex<Vec<Running>>,
+    /// Ends the gatherers of the configuration in effect.
+    gathering: Mutex<CancellationToken>,
     /// Their tasks.
     tasks: TaskTracker,
     /// Ends them all.
@@ -61,6 +65,8 @@ pub(crate) struct Planned {
     board: Option<Board>,
     /// Whether each source of its block has said what it has.
     complete: Vec<watch::Receiver<bool>>,
+    /// What gathers all names of its block, with the first publisher there.
+    gatherer: Option<Gatherer>,
 }
 
 /// A publisher at work.
@@ -88,13 +94,15 @@ pub(crate) fn planned<'a>(
     if block.publish.is_empty() {
         return Vec::new();
     }
-    let is_own = |source: &&Source| layers.iter().any(|layer| layer.layer == source.layer);
-    let sources: Vec<&Source> = sources.filter(is_own).collect();
+    let all: Vec<&Source> = sources.collect();
+    let source = |layer: &LocalLayer| all.iter().copied().find(|it| it.layer == layer.layer);
+    let sources: Vec<&Source> = layers.iter().filter_map(source).collect();
     let loads = sources.iter().flat_map(|source| source.loads());
-    let complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
-    let wanting = sources
-        .iter()
-        .find_map(|source| Some((source.layer, source.wishes()?, source.board())));
+    let mut complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
+    let mut gatherer = Gatherer::new(block, &sources);
+    complete.extend(gatherer.as_ref().map(Gatherer::is_gathered));
+    let wanting =
+        lead(&sources).and_then(|source| Some((source.layer, source.wishes()?, source.board())));
     let Some((layer, wishes, board)) = wanting else {
         return Vec::new();
     };
@@ -104,6 +112,7 @@ pub(crate) fn planned<'a>(
         wishes: wishes.clone(),
         board: board.cloned(),
         complete: complete.clone(),
+        gatherer: gatherer.take(),
     });
     publishers.collect()
 }
@@ -124,13 +133,15 @@ impl Publishers {
             families: OnceLock::new(),
             caches: caches.clone(),
             running: Mutex::default(),
+            gathering: Mutex::default(),
             tasks: tasks.clone(),
             stop: stop.clone(),
         }))
     }
 
     /// These publish from now on. One that is the same as before goes on.
-    pub(crate) fn replace(&self, planned: Vec<Planned>) {
+    pub(crate) fn replace(&self, mut planned: Vec<Planned>) {
+        self.gather(planned.iter_mut().filter_map(|it| it.gatherer.take()));
         let mut running = self.lock();
         let (mut kept, mut new) = (Vec::new(), Vec::new());
         for planned in planned {
@@ -160,6 +171,21 @@ impl Publishers {
                 Some(web) => self.start(web, planned, is_over),
                 None => self.start(rfc2136(&planned.directive), planned, is_over),
             });
+        }
+    }
+
+    /// These gather names from now on.
+    pub(crate) fn gather(&self, gatherers: impl IntoIterator<Item = Gatherer>) {
+        let mut stop = self
+            .0
+            .gathering
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut *stop, self.0.stop.child_token()).cancel();
+        for gatherer in gatherers {
+            self.0
+                .tasks
+                .spawn(stop.clone().run_until_cancelled_owned(gatherer.run()));
         }
     }
 
@@ -227,6 +253,7 @@ impl Publishers {
             wishes,
             board,
             mut complete,
+            ..
         } = planned;
         let mut publisher = self.publisher(provider, &directive, &wishes)?;
         if let Some(board) = board {

@@ -76,6 +76,8 @@ pub struct Config {
     pub reconcile: Duration,
     /// Takes what other servers are to be told, if they are told names.
     pub wishes: Option<Wishes>,
+    /// Whether names are noted there that no label asks to publish.
+    pub wishes_all: bool,
 }
 
 // === impl Config ===
@@ -108,6 +110,7 @@ impl Config {
             max_names: DEFAULT_MAX_NAMES,
             reconcile: DEFAULT_RECONCILE,
             wishes: None,
+            wishes_all: false,
         }
     }
 

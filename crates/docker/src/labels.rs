@@ -75,6 +75,8 @@ pub(crate) struct Request {
     pub(crate) ttl: Option<u32>,
     /// What other servers are told of it, if they are.
     pub(crate) published: Option<Published>,
+    /// Whether a label forbids that they are told anything.
+    pub(crate) is_withheld: bool,
     /// What was probably meant, where that is not what is written.
     pub(crate) misspelt: Option<Misspelt>,
     /// What was ignored.
@@ -156,6 +158,7 @@ pub(crate) fn read(facts: Facts<'_>, wanted: Wanted<'_>) -> Request {
     let mut request = Request::default();
     read_names(facts, wanted, &mut request);
     if wanted.publishes {
+        request.is_withheld = publish::is_withheld(labels);
         request.published = publish::read(labels, wanted.max_names, &mut request.problems);
     }
     if !request.names.is_empty() || request.published.is_some() {

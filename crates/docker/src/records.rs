@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use portolan_feed::Ground;
 use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -28,6 +29,8 @@ pub(crate) struct Records {
     ttl: Option<u32>,
     /// What other servers are told, if they are.
     published: Option<Box<Published>>,
+    /// Whether a label forbids that they are told anything.
+    is_withheld: bool,
     /// Whether there are rows or something is published, as soon as this host has an address.
     has_rows: bool,
 }
@@ -46,6 +49,7 @@ impl Records {
             written: u32::try_from(request.written).unwrap_or(u32::MAX),
             target: request.target.clone().map(Box::new),
             ttl: request.ttl,
+            is_withheld: request.is_withheld,
             has_rows: points && !request.names.is_empty()
                 || request.published.iter().any(|it| !it.records.is_empty()),
             published: request.published.clone().map(Box::new),
@@ -150,6 +154,7 @@ impl Records {
                 ttl: record.ttl,
                 proxied: published.proxied,
                 publishers: published.publishers.clone(),
+                ground: Ground::Labelled,
             }
         });
         let is_named = |name: &Name| published.records.iter().any(|it| it.name == *name);
@@ -162,8 +167,28 @@ impl Records {
             ttl: self.ttl,
             proxied: published.proxied,
             publishers: published.publishers.clone(),
+            ground: Ground::Labelled,
         });
         named.chain(others).collect()
+    }
+
+    /// The names that are answered here, for publishers of all names.
+    pub(crate) fn unlabelled_wishes(&self, host_ips: &[IpAddr]) -> impl Iterator<Item = Wish> {
+        let published = self.published.as_deref();
+        let written = self.written().map(|name| (name, Ground::Written));
+        let names = written.chain(self.derived().map(|name| (name, Ground::Derived)));
+        names
+            .filter(|_| !self.is_withheld)
+            .map(move |(name, ground)| Wish {
+                name,
+                data: self.data(host_ips),
+                ttl: self.ttl,
+                proxied: published.and_then(|it| it.proxied),
+                publishers: published
+                    .map(|it| it.publishers.clone())
+                    .unwrap_or_default(),
+                ground,
+            })
     }
 
     /// The addresses that names point to; none for an alias.

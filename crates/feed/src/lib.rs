@@ -25,6 +25,7 @@ pub use board::Others;
 pub use board::Turn;
 pub use feed::Feed;
 pub use feed::Listener;
+pub use wishes::Ground;
 pub use wishes::Wanted;
 pub use wishes::Wish;
 pub use wishes::Wishes;

@@ -21,6 +21,19 @@ pub struct Wish {
     pub proxied: Option<bool>,
     /// The publishers that it is for, by name; none for all.
     pub publishers: Vec<Arc<str>>,
+    /// Why it is wanted. Other members are not told.
+    pub ground: Ground,
+}
+
+/// Why a name is wanted. Of several wishes for a name, those with the first ground count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ground {
+    /// A label asks for it.
+    Labelled,
+    /// All names are published, and somebody wrote this one out.
+    Written,
+    /// All names are published, and a pattern made this one.
+    Derived,
 }
 
 /// What the sources of one server block want other servers to be told. Clones are the same.
@@ -32,6 +45,15 @@ pub struct Wishes(Arc<watch::Sender<Wanted>>);
 
 /// The sources that want something, and what.
 pub type Wanted = BTreeMap<Source, Arc<[Wish]>>;
+
+// === impl Wish ===
+
+impl Wish {
+    /// Whether it is for a publisher.
+    pub fn is_for(&self, publisher: &str) -> bool {
+        self.publishers.is_empty() || self.publishers.iter().any(|it| **it == *publisher)
+    }
+}
 
 // === impl Wishes ===
 
@@ -48,6 +70,12 @@ impl Wishes {
             }
             is_new
         });
+    }
+
+    /// Notes what all sources want from now on.
+    pub fn replace(&self, wanted: Wanted) {
+        self.0
+            .send_if_modified(|known| std::mem::replace(known, wanted) != *known);
     }
 
     /// Follows what is wanted.
@@ -70,6 +98,7 @@ mod tests {
             ttl: None,
             proxied: None,
             publishers: Vec::new(),
+            ground: Ground::Labelled,
         };
         let source = |path: &str| Source::HostsFile(path.into());
         let has_changed = |listener: &mut watch::Receiver<Wanted>| {

@@ -305,17 +305,13 @@ impl<P: Provider> Publisher<P> {
     /// The wishes that are for a zone: the one that is closest. Those for none are told of
     /// with the first.
     fn wishes<'w>(&self, wanted: &'w Wanted, apex: &Name, is_first: bool) -> Vec<&'w Wish> {
-        let is_ours = |wish: &&Wish| {
-            let publishers = &wish.publishers;
-            publishers.is_empty() || publishers.contains(&self.config.name)
-        };
         let closest = |name: &Name| {
             let zones = self.config.zones.iter().filter(|zone| name.is_within(zone));
             zones.max_by_key(|zone| zone.label_count())
         };
         let all = wanted.values().flat_map(|wishes| wishes.iter());
         let here = all
-            .filter(is_ours)
+            .filter(|wish| wish.is_for(&self.config.name))
             .filter(|wish| match closest(&wish.name) {
                 Some(zone) => zone == apex,
                 None => is_first,

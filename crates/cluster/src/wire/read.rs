@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 
+use portolan_feed::Ground;
 use portolan_feed::Offers;
 use portolan_feed::Wanted;
 use portolan_feed::Wish;
@@ -404,6 +405,7 @@ impl<'a> Reader<'a> {
                 .transpose()?,
             proxied: self.flag()?.then(|| self.flag()).transpose()?,
             publishers: self.list(|it| it.text(MAX_ORIGIN).map(Arc::from))?,
+            ground: Ground::Labelled,
         })
     }
 

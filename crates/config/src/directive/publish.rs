@@ -47,6 +47,7 @@ pub(crate) const FORM: Form = Form::new("publish rfc2136|cloudflare|gandi|webhoo
         Property::word("key_file FILE"),
         Property::word("name NAME"),
         Property::word("policy sync|upsert-only|create-only"),
+        Property::word("names labelled|all"),
         Property::words("domain DOMAIN..."),
         Property::words("exclude DOMAIN..."),
         Property::word("match PATTERN"),
@@ -122,6 +123,8 @@ pub struct Publish {
     pub key: Option<PublishKey>,
     /// Which changes are made. Default all.
     pub policy: PublishPolicy,
+    /// Whether names are published that no label asks for. Default no.
+    pub all_names: bool,
     /// The names that it is for. Default all.
     pub domains: Vec<PublishDomain>,
     /// Names that it is not for.
@@ -290,6 +293,7 @@ impl Publish {
             zones: Vec::new(),
             key: None,
             policy: PublishPolicy::default(),
+            all_names: false,
             domains: Vec::new(),
             excluded: Vec::new(),
             pattern: None,
@@ -407,6 +411,7 @@ fn read_property(
         "key_file" => pending.key_file = Some(words.expect()?.clone()),
         "name" => publish.name = read(words, values::name)?,
         "policy" => publish.policy = read(words, values::policy)?,
+        "names" => publish.all_names = read(words, values::names)?,
         "domain" => publish.domains.extend(read_all(words, values::domain)?),
         "exclude" => publish.excluded.extend(read_all(words, values::domain)?),
         "match" => publish.pattern = Some(read_pattern(words)?),
@@ -528,14 +533,16 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         }
     }
     for block in blocks {
-        let Some(publish) = block.publish.first() else {
+        let has_files =
+            block.hosts.is_some() || block.traefik_externals.iter().any(|it| it.enabled);
+        let Some(publish) = block.publish.iter().find(|it| !(it.all_names && has_files)) else {
             continue;
         };
         if block.docker_cluster.is_some() {
             continue;
         }
         let message = "there is nothing to publish: it publishes names of containers, and this \
-                       block has no 'docker-cluster'";
+                       block has no 'docker-cluster'; names of files need 'names all'";
         sink.error(ConfigError::plugin("publish", &publish.position, message));
     }
 }

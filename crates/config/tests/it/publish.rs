@@ -290,6 +290,7 @@ fn mistakes_about_a_provider_have_a_remedy() {
         ("gandi http://192.0.2.1", "", "write https://"),
         ("gandi", "ownership comment", "is for cloudflare"),
         ("gandi", "sharing_id a&b", "1 to 63 of"),
+        ("webhook", "names some", "labelled or all"),
         ("webhook", "txt_prefix mark.", "portolan-%{record_type}."),
         ("webhook", "txt_suffix -mark", "-portolan-%{record_type}"),
         (

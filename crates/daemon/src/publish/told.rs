@@ -96,23 +96,20 @@ impl Publishers {
     /// What one publisher makes of a name.
     fn fate(&self, running: &Running, name: &Name) -> Option<Fate> {
         let directive = &running.directive;
-        let publisher = directive.name.as_str().into();
+        let publisher = directive.name.as_str();
         let is_wanted = running
             .wanted
             .borrow()
             .values()
             .flat_map(|wishes| wishes.iter())
-            .any(|wish| {
-                wish.name == *name
-                    && (wish.publishers.is_empty() || wish.publishers.contains(&publisher))
-            });
+            .any(|wish| wish.name == *name && wish.is_for(publisher));
         // The provider may have named the zones. Until it has, the root stands for them.
         let own = self
             .0
             .reports
             .all()
             .into_iter()
-            .filter(|((it, _), _)| *it == publisher);
+            .filter(|((it, _), _)| **it == *publisher);
         let mut zones: BTreeMap<_, _> = own.map(|((_, zone), report)| (zone, report)).collect();
         for zone in &directive.zones {
             zones.entry(zone.clone()).or_default();
@@ -122,7 +119,7 @@ impl Publishers {
         // Names that are in no zone are reported with one of them.
         let listing = zones.values().find(|it| it.names.get(name).is_some());
         let Some(report) = listing
-            .or(closest.map(|(_, it)| it))
+            .or_else(|| closest.map(|(_, it)| it))
             .or_else(|| zones.values().next().filter(|_| is_wanted))
         else {
             return is_wanted.then_some(Fate::Pending);

@@ -14,6 +14,7 @@ use super::context::Context;
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
+use crate::publish::Answered;
 
 /// A directive that has a source of names.
 pub(crate) trait Directive {
@@ -76,6 +77,8 @@ pub(crate) struct Started {
     pub(crate) tellers: Tellers,
     /// What it wants other servers to be told, if they are told names.
     pub(crate) wishes: Option<Wishes>,
+    /// What it answers, if they are told all names.
+    pub(crate) answered: Option<Answered>,
     /// Where publishers take turns with those of other members, in a cluster.
     pub(crate) board: Option<Board>,
 }

@@ -26,6 +26,7 @@ use super::identity::Identity;
 use super::layers::derived;
 use super::tellers::Tellers;
 use crate::network::Network;
+use crate::publish::{Answered, of_all_names};
 use crate::{clusters, translate};
 
 /// The directive.
@@ -42,6 +43,8 @@ struct ContainersConfig {
     servers: Vec<Name>,
     /// Whether other servers are told names.
     publishes: bool,
+    /// The publishers that are told all its names.
+    all_names: Vec<String>,
     /// What the source counts.
     families: docker::Families,
 }
@@ -55,6 +58,8 @@ struct Key {
     servers: Vec<Name>,
     /// Whether other servers are told names.
     publishes: bool,
+    /// The publishers that are told all its names.
+    all_names: Vec<String>,
     /// The member that its names are shared by.
     member: Option<cluster::Config>,
 }
@@ -84,6 +89,7 @@ impl Directive for DockerCluster {
             directive: block.docker_cluster.clone()?,
             servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
             publishes: !block.publish.is_empty(),
+            all_names: of_all_names(block),
             families: self.families.clone(),
         }))
     }
@@ -104,6 +110,7 @@ impl SourceConfig for ContainersConfig {
         Identity::new(Key {
             servers: self.servers.clone(),
             publishes: self.publishes,
+            all_names: self.all_names.clone(),
             member: clusters::identity(&self.directive),
             directive: config::DockerCluster {
                 cluster: config::Cluster::default(),
@@ -172,10 +179,17 @@ impl ContainersConfig {
         // Any member may be the one that publishes.
         let shared = attachment.as_ref().map(cluster::Attachment::wishes);
         let wishes = shared.or_else(|| self.publishes.then(Wishes::default));
+        let gathered = wishes.clone().filter(|_| !self.all_names.is_empty());
+        let answered = gathered.map(|gathered| Answered {
+            gathered,
+            ..Answered::default()
+        });
+        let wishes = answered.as_ref().map(|it| it.own.clone()).or(wishes);
         let engines = endpoints.into_iter().map(|(name, endpoint)| {
             let config = engine::config(directive, name, endpoint, &host_ips, context.layer);
             let config = docker::Config {
                 wishes: wishes.clone(),
+                wishes_all: answered.is_some(),
                 ..config
             };
             engine::follow(config, directive.host.detect, &self.families, context)
@@ -183,7 +197,9 @@ impl ContainersConfig {
         let (loads, engines): (Vec<_>, Vec<_>) = engines.unzip();
         Ok(Started {
             awaited: member.map(|member| member.settled()).into_iter().collect(),
-            on_served: attachment.map(|attachment| publish(attachment, &loads, context)),
+            on_served: attachment
+                .map(|attachment| publish(attachment, &loads, answered.as_ref(), context)),
+            answered,
             loads,
             wishes,
             board: member.map(cluster::Cluster::board),
@@ -208,10 +224,12 @@ async fn add_layer(layer: LayerId, is_shared: bool, context: &Context<'_>) -> cl
 fn publish(
     attachment: cluster::Attachment,
     loads: &[Load],
+    answered: Option<&Answered>,
     context: &Context<'_>,
 ) -> Box<dyn Fn()> {
     let attachment = Arc::new(attachment);
-    let engines: Vec<_> = loads.iter().map(|load| load.is_complete.clone()).collect();
+    let mut engines: Vec<_> = loads.iter().map(|load| load.is_complete.clone()).collect();
+    engines.extend(answered.map(|it| it.is_gathered.subscribe()));
     let (tasks, stop) = (context.parts.tasks.clone(), context.stop.clone());
     Box::new(move || {
         attachment.publish();

@@ -14,6 +14,7 @@ use super::directive::{Directive, SourceConfig, Started, Starting};
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
+use crate::publish::{Answered, of_all_names};
 use crate::translate;
 
 /// The directive.
@@ -26,6 +27,8 @@ pub(super) struct Hosts {
 struct HostsConfig {
     /// The directive.
     directive: Located<config::Hosts>,
+    /// The publishers that are told all its names.
+    all_names: Vec<String>,
     /// What the source counts.
     families: files::Families,
 }
@@ -44,6 +47,7 @@ impl Directive for Hosts {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
         Some(Box::new(HostsConfig {
             directive: block.hosts.clone()?,
+            all_names: of_all_names(block),
             families: self.families.clone(),
         }))
     }
@@ -61,7 +65,7 @@ impl SourceConfig for HostsConfig {
     }
 
     fn identity(&self) -> Identity {
-        Identity::new(self.directive.value.clone())
+        Identity::new((self.directive.value.clone(), self.all_names.clone()))
     }
 
     fn local_layer(&self, layer: LayerId, network: &Network) -> LocalLayer {
@@ -82,7 +86,9 @@ impl SourceConfig for HostsConfig {
 
     fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
         Box::pin(async {
-            context.add_layer(WildcardDepth::One, None).await;
+            let answered = (!self.all_names.is_empty()).then(Answered::default);
+            let feed = answered.as_ref().map(|it| it.feed.clone());
+            context.add_layer(WildcardDepth::One, feed).await;
             let told = told(&self.directive.value, context.layer);
             let tellers = Tellers::Hosts(Arc::new(told.clone()));
             let handle = files::HostsTask::spawn(
@@ -92,7 +98,10 @@ impl SourceConfig for HostsConfig {
                 &context.parts.tasks,
                 context.stop.clone(),
             );
-            Ok(Started::from_files(handle.ready, tellers))
+            Ok(Started {
+                answered,
+                ..Started::from_files(handle.ready, tellers)
+            })
         })
     }
 }

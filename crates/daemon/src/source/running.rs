@@ -15,6 +15,7 @@ use super::layers::derived;
 use super::tellers::Tellers;
 use crate::builder::BuilderHandle;
 use crate::clusters::Running;
+use crate::publish::Answered;
 
 /// A source that runs, and its layer.
 pub(crate) struct Source {
@@ -109,7 +110,13 @@ impl Source {
 
     /// What it wants other servers to be told, if they are told names.
     pub(crate) fn wishes(&self) -> Option<&Wishes> {
-        self.started.wishes.as_ref()
+        let gathered = self.answered().map(|it| &it.gathered);
+        gathered.or(self.started.wishes.as_ref())
+    }
+
+    /// What it answers, if other servers are told all names.
+    pub(crate) fn answered(&self) -> Option<&Answered> {
+        self.started.answered.as_ref()
     }
 
     /// Where publishers take turns with those of other members, in a cluster.

@@ -18,6 +18,7 @@ use super::host_ips::Asker;
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
+use crate::publish::{Answered, of_all_names};
 use crate::translate;
 
 /// The directive.
@@ -30,6 +31,8 @@ pub(super) struct TraefikExternals {
 struct ExternalsConfig {
     /// The directive.
     directive: Located<config::TraefikExternals>,
+    /// The publishers that are told all its names.
+    all_names: Vec<String>,
     /// What the source counts.
     families: Families,
 }
@@ -64,6 +67,7 @@ impl Directive for TraefikExternals {
         let directive = block.traefik_externals.as_ref();
         Some(Box::new(ExternalsConfig {
             directive: directive.filter(|directive| directive.enabled)?.clone(),
+            all_names: of_all_names(block),
             families: self.families.clone(),
         }))
     }
@@ -81,7 +85,7 @@ impl SourceConfig for ExternalsConfig {
     }
 
     fn identity(&self) -> Identity {
-        Identity::new(self.directive.value.clone())
+        Identity::new((self.directive.value.clone(), self.all_names.clone()))
     }
 
     fn local_layer(&self, layer: LayerId, _: &Network) -> LocalLayer {
@@ -101,7 +105,9 @@ impl SourceConfig for ExternalsConfig {
 
     fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
         Box::pin(async {
-            context.add_layer(WildcardDepth::One, None).await;
+            let answered = (!self.all_names.is_empty()).then(Answered::default);
+            let feed = answered.as_ref().map(|it| it.feed.clone());
+            context.add_layer(WildcardDepth::One, feed).await;
             let host_ips = ASKER.follow(&self.directive.host, context);
             let told = told(&self.directive.value, host_ips, context.layer);
             let config = Arc::new(told.clone());
@@ -113,7 +119,10 @@ impl SourceConfig for ExternalsConfig {
                 context.stop.clone(),
             );
             let tellers = Tellers::Traefik(config, handle.clone());
-            Ok(Started::from_files(handle.ready, tellers))
+            Ok(Started {
+                answered,
+                ..Started::from_files(handle.ready, tellers)
+            })
         })
     }
 

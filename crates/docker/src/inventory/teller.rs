@@ -49,7 +49,10 @@ impl Teller<'_> {
         actions: &mut Actions,
     ) {
         if self.config.wishes.is_some() {
-            let wishes = records.wishes(self.host_ips);
+            let mut wishes = records.wishes(self.host_ips);
+            if self.config.wishes_all {
+                wishes.extend(records.unlabelled_wishes(self.host_ips));
+            }
             let source = source(self.config, self.id, name);
             actions.wishes.push((source, wishes));
         }

@@ -54,6 +54,13 @@ pub(super) fn is_there(labels: &Labels) -> bool {
     labels.contains_key(PUBLISH_LABEL) || labels.keys().any(|key| index(key).is_some())
 }
 
+/// Whether a container asks that nothing of it is published.
+pub(super) fn is_withheld(labels: &Labels) -> bool {
+    labels
+        .get(PUBLISH_LABEL)
+        .is_some_and(|text| unquoted(text).eq_ignore_ascii_case("false"))
+}
+
 /// Reads what is published of a container; nothing if it does not ask for that.
 pub(super) fn read(
     labels: &Labels,

@@ -1,5 +1,6 @@
 //! What holds for every zone and all wishes.
 
+use portolan_feed::Ground;
 use rand::RngExt as _;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -192,6 +193,7 @@ fn wishes(random: &mut StdRng) -> Vec<Wish> {
             ttl,
             proxied: None,
             publishers: Vec::new(),
+            ground: Ground::Labelled,
         }
     };
     (0..count).map(|_| wish(random)).collect()

@@ -4,6 +4,7 @@
 //! `[you]`, `[old]` for one that is taken over, nothing for nobody. `A - [me]` is a mark
 //! without its record, `/60` a TTL that is not 300.
 
+use portolan_feed::Ground;
 use portolan_feed::Wish;
 
 use super::*;
@@ -81,6 +82,7 @@ pub(crate) fn wishes(of: &Name, text: &str) -> Vec<Wish> {
                 .map(|ttl| ttl.trim_matches('/').parse().unwrap()),
             proxied: None,
             publishers: Vec::new(),
+            ground: Ground::Labelled,
         }
     };
     wishes.map(wish).collect()
@@ -320,6 +322,7 @@ fn spelling_makes_no_change() {
         ttl: None,
         proxied: None,
         publishers: Vec::new(),
+        ground: Ground::Labelled,
     };
     let mut model = Model::new();
     put(&mut model, &name("app"), "AAAA 1 [me]");
@@ -520,6 +523,7 @@ fn an_encrypted_mark_of_external_dns_is_taken_over() {
 fn names_outside_the_scope_are_neither_made_nor_deleted() {
     let domain = |name: Name, is_below| Domain { name, is_below };
     let scope = Scope {
+        shared: Vec::new(),
         domains: vec![domain(name("in"), true)],
         excluded: vec![domain(name("x.in"), false)],
         pattern: Some("^[^0-9]*$".parse().unwrap()),

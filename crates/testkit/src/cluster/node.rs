@@ -306,6 +306,15 @@ impl Node {
         admin::members(&self.place)
     }
 
+    /// Status and body of an admin endpoint.
+    ///
+    /// # Errors
+    ///
+    /// If it does not answer.
+    pub fn get(&self, path: &str) -> anyhow::Result<(u16, String)> {
+        admin::get(&self.place, path)
+    }
+
     /// The members as it tells them, for people.
     pub fn show_members(&self) -> String {
         match admin::get(&self.place, "/members") {

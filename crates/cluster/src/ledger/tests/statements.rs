@@ -1,5 +1,6 @@
 //! What publishers are told of other members.
 
+use portolan_feed::Ground;
 use portolan_feed::Others;
 use portolan_feed::Turn;
 use portolan_feed::Wish;
@@ -142,6 +143,7 @@ fn statement(from: &MemberId, version: u64, is_able: bool) -> Message {
         ttl: Some(ttl),
         proxied: Some(false),
         publishers: vec!["far".into()],
+        ground: Ground::Labelled,
     };
     let source = Source::Remote {
         member: from.shared(),

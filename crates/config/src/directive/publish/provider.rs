@@ -159,12 +159,6 @@ pub(super) fn read_property(
         "txt_prefix" => publish.txt_label = read(words, prefix)?,
         "txt_wildcard" => publish.txt_wildcard = read(words, label)?,
         "txt_suffix" => publish.txt_suffix = Some(read(words, suffix)?),
-        "names" => {
-            return Err(words.error(
-                "only what a label asks for is published: leave it out, and label containers \
-                 portolan.publish=true",
-            ));
-        }
         "tls" => {
             publish.tls = true;
             publish.authorities = words.take().map(|file| scope.path(&file.text));

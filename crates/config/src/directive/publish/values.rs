@@ -112,6 +112,15 @@ pub(super) fn policy(text: &str) -> Result<PublishPolicy, String> {
     }
 }
 
+/// Whether all names are published.
+pub(super) fn names(text: &str) -> Result<bool, String> {
+    match text {
+        "labelled" => Ok(false),
+        "all" => Ok(true),
+        _ => Err(format!("invalid names: {text} (labelled or all)")),
+    }
+}
+
 /// A domain; with a dot before it, those below it.
 pub(super) fn domain(text: &str) -> Result<PublishDomain, String> {
     let below = text.strip_prefix('.').filter(|below| !below.is_empty());

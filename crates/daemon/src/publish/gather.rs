@@ -1,0 +1,196 @@
+//! `names all`: what the sources of a block answer becomes what the block wants.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use portolan_config::ServerBlock;
+use portolan_feed::{Feed, Ground, Listener, Wanted, Wish, Wishes};
+use portolan_proto::{Name, Rtype};
+use portolan_table::{Row, Source as Origin};
+use tokio::sync::{Notify, watch};
+
+use crate::source::Source;
+
+/// What a source has for publishers of all names.
+#[derive(Clone, Default)]
+pub(crate) struct Answered {
+    /// Its rows, if it has no wishes.
+    pub(crate) feed: Feed,
+    /// Its own wishes.
+    pub(crate) own: Wishes,
+    /// Those of the whole block, if this source leads it. They outlast a reload with the source.
+    pub(crate) gathered: Wishes,
+    /// Whether those have been gathered.
+    pub(crate) is_gathered: watch::Sender<bool>,
+}
+
+/// Keeps the wishes of a block up to date.
+pub(crate) struct Gatherer {
+    /// The source that leads the block.
+    lead: Answered,
+    /// The sources, in the order in which queries ask them.
+    sources: Vec<Answered>,
+    /// Whether each has said what it has.
+    complete: Vec<watch::Receiver<bool>>,
+    /// The zones of the block.
+    zones: Vec<Name>,
+    /// The publishers of all names, and their zones if the configuration has them.
+    publishers: Vec<(Arc<str>, Vec<Name>)>,
+}
+
+/// Changes within this time are gathered together.
+const TOGETHER: Duration = Duration::from_millis(100);
+
+/// The publishers of all names in a block. They are a part of what its sources are made from,
+/// so that no other block shares those.
+pub(crate) fn of_all_names(block: &ServerBlock) -> Vec<String> {
+    block
+        .publish
+        .iter()
+        .filter(|it| it.all_names)
+        .map(|it| it.name.clone())
+        .collect()
+}
+
+/// The source whose wishes are those of its block: the one that a cluster shares, else the first.
+pub(crate) fn lead<'a>(sources: &[&'a Source]) -> Option<&'a Source> {
+    sources
+        .iter()
+        .copied()
+        .filter(|it| it.wishes().is_some())
+        .min_by_key(|it| it.board().is_none())
+}
+
+// === impl Gatherer ===
+
+impl Gatherer {
+    /// That of a block with these sources, if it publishes all names.
+    pub(crate) fn new(block: &ServerBlock, sources: &[&Source]) -> Option<Self> {
+        let loads = sources.iter().flat_map(|it| it.loads());
+        let publishers = block.publish.iter().filter(|it| it.all_names);
+        Some(Self {
+            lead: lead(sources)?.answered()?.clone(),
+            sources: sources
+                .iter()
+                .filter_map(|it| it.answered().cloned())
+                .collect(),
+            complete: loads.map(|load| load.is_complete.clone()).collect(),
+            zones: block.zones().cloned().collect(),
+            publishers: publishers
+                .map(|it| (it.name.as_str().into(), it.zones.clone()))
+                .collect(),
+        })
+    }
+
+    /// Whether it has gathered once.
+    pub(crate) fn is_gathered(&self) -> watch::Receiver<bool> {
+        self.lead.is_gathered.subscribe()
+    }
+
+    /// Follows the sources, once all have said what they have.
+    pub(crate) async fn run(mut self) {
+        for source in &mut self.complete {
+            if source.wait_for(|is_complete| *is_complete).await.is_err() {
+                return;
+            }
+        }
+        let changed = Arc::new(Notify::new());
+        let listen = |it: &Answered| (it.feed.listen(Arc::clone(&changed)), Wanted::new());
+        let mut feeds: Vec<_> = self.sources.iter().map(listen).collect();
+        let mut own: Vec<_> = self.sources.iter().map(|it| it.own.listen()).collect();
+        loop {
+            let layers = feeds.iter_mut().zip(&mut own).map(|((feed, rows), own)| {
+                update(rows, feed);
+                let mut wanted = own.borrow_and_update().clone();
+                wanted.extend(rows.clone());
+                wanted
+            });
+            self.lead
+                .gathered
+                .replace(self.merge(&layers.collect::<Vec<_>>()));
+            self.lead.is_gathered.send_replace(true);
+            tokio::select! {
+                            () = changed.notified() => {}
+                            () = any_change(&mut own) => {}
+            }
+            tokio::time::sleep(TOGETHER).await;
+        }
+    }
+
+    /// The wishes of all layers, without those that a label or an earlier layer hides.
+    fn merge(&self, layers: &[Wanted]) -> Wanted {
+        let mut all = Vec::new();
+        for (place, layer) in layers.iter().enumerate() {
+            for (origin, wishes) in layer {
+                all.extend(
+                    wishes
+                        .iter()
+                        .map(|wish| (wish, (wish.ground, place), origin)),
+                );
+            }
+        }
+        all.sort_by_key(|&(wish, rank, _)| (&wish.name, rank));
+        let mut merged: BTreeMap<&Origin, Vec<Wish>> = BTreeMap::new();
+        for rivals in all.chunk_by(|one, other| one.0.name == other.0.name) {
+            for &(wish, rank, origin) in rivals {
+                let mut wish = wish.clone();
+                if wish.ground != Ground::Labelled {
+                    let is_in = |zones: &[Name]| zones.iter().any(|zone| wish.name.is_within(zone));
+                    let takers = self.publishers.iter().filter(|(name, zones)| {
+                        let first = rivals.iter().find(|(it, ..)| it.is_for(name));
+                        wish.is_for(name)
+                            && first.is_some_and(|it| it.1 == rank)
+                            && is_in(&self.zones)
+                            && (zones.is_empty() || is_in(zones))
+                    });
+                    wish.publishers = takers.map(|(name, _)| Arc::clone(name)).collect();
+                    if wish.publishers.is_empty() {
+                        continue;
+                    }
+                }
+                merged.entry(origin).or_default().push(wish);
+            }
+        }
+        merged
+            .into_iter()
+            .map(|(origin, wishes)| (origin.clone(), wishes.into()))
+            .collect()
+    }
+}
+
+/// Makes wishes of the rows that have changed. Publishers choose TTLs and reverse records.
+fn update(wanted: &mut Wanted, feed: &Listener) {
+    let wish = |row: &Row| Wish {
+        name: row.owner.clone(),
+        data: vec![row.rdata.clone()],
+        ttl: None,
+        proxied: None,
+        publishers: Vec::new(),
+        ground: Ground::Written,
+    };
+    for (origin, rows) in feed.take() {
+        let forward = rows.iter().filter(|row| row.rdata.rtype() != Rtype::PTR);
+        wanted.insert(origin, forward.map(wish).collect());
+    }
+    wanted.retain(|_, wishes| !wishes.is_empty());
+}
+
+/// Waits until one of some sources wants something else. Cancel safe.
+async fn any_change(sources: &mut [watch::Receiver<Wanted>]) {
+    let mut changes: Vec<_> = sources
+        .iter_mut()
+        .map(|it| Box::pin(it.changed()))
+        .collect();
+    std::future::poll_fn(|context| {
+        match changes
+            .iter_mut()
+            .any(|it| it.as_mut().poll(context).is_ready())
+        {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        }
+    })
+    .await;
+}

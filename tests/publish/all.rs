@@ -1,0 +1,78 @@
+//! `names all`.
+
+use anyhow::ensure;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::process::Signal;
+
+use super::mock::Mock;
+use super::once::publish;
+use super::site::Publisher;
+use super::site::block;
+use super::site::container;
+
+#[test]
+fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(
+        &file,
+        "10.0.0.1 nas.example.org both.example.org split.example.org\n",
+    )?;
+    let hosts = format!("hosts {} {{\nfallthrough\n}}\n", file.path().display());
+    let publishers = mock.directive("webhook", "names all") + &mock.directive("webhook-2", "");
+    let local =
+        |id: &str| FakeContainer::new(id, "joyride.host.name", &format!("{id}.example.org"));
+    let containers = [
+        local("app"),
+        local("both"),
+        local("secret").with("portolan.publish", "false"),
+        local("other").with("portolan.publish", "webhook-2"),
+        container("split", "split.example.org", "10.0.0.2"),
+    ];
+    let Publisher { site, engine } = &Publisher::with(&(hosts + &publishers), containers)?;
+    site.await_count("preflight check passed", 2)?;
+    for (label, all, labelled) in [
+        ("nas", "A 10.0.0.1", ""),
+        ("app", "A 192.0.2.5", ""),
+        ("both", "A 10.0.0.1", ""),
+        ("secret", "", ""),
+        ("other", "", "A 192.0.2.5"),
+        ("split", "A 10.0.0.2", "A 10.0.0.2"),
+    ] {
+        ensure!(mock.values("webhook", label)? == all, "{label}");
+        ensure!(mock.values("webhook-2", label)? == labelled, "{label}");
+    }
+    std::fs::write(&file, "10.0.0.1 nas.example.org\n")?;
+    mock.await_values("webhook", "both", "A 192.0.2.5")?;
+    engine.control().destroy("both");
+    mock.await_values("webhook", "both", "")?;
+
+    mock.control("webhook", "guard app.example.org")?;
+    site.rewrite(&block(engine, &publishers))?;
+    site.process.signal(Signal::SIGHUP)?;
+    mock.await_values("webhook", "nas", "")?;
+    ensure!(mock.control("webhook", "damage")?.is_empty());
+    Ok(())
+}
+
+#[test]
+fn files_are_published_without_containers() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let directory = tempfile::tempdir()?;
+    let routers = "http:\n  routers:\n    web:\n      rule: Host(`web.example.org`)\n";
+    std::fs::write(directory.path().join("web.yml"), routers)?;
+    let corefile = format!(
+        "example.org:@dns {{\nhosts /dev/null {{\n10.0.0.1 nas.example.org\n}}\n\
+         traefik-externals {{\ndirectory {}\nhost_ip 10.0.0.2\n}}\n{}}}",
+        directory.path().display(),
+        mock.directive("webhook", "names all")
+    );
+    publish(&corefile, &["--once"], 0)?;
+    ensure!(mock.values("webhook", "nas")? == "A 10.0.0.1");
+    ensure!(mock.values("webhook", "web")? == "A 10.0.0.2");
+    Ok(())
+}
