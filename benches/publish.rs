@@ -101,9 +101,22 @@ fn many_names(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
     engine.control().run(container("idle", "idle.example.net"));
     time_until(|| has("idle.example.net."))?;
     let idle = server.processor_time()? - before;
+    engine.control().run(container("last", "last.example.org"));
+    time_until(|| has("last.example.org."))?;
+    let seconds = |line: &String| {
+        serde_json::from_str::<serde_json::Value>(line).ok()?["plan_seconds"].as_f64()
+    };
+    let plan = Duration::from_secs_f64(
+        server
+            .lines()
+            .iter()
+            .rev()
+            .find_map(seconds)
+            .context("no plan is logged")?,
+    );
     Ok(format!(
         "10,000 names in {time:.1?} (bar 10 s), {more} KiB more (bar 10 MiB), an idle cycle \
-         {idle:.0?} of the processor (bar for its plan 50 ms)"
+         {idle:.0?} of the processor, a plan {plan:.0?} (bar 50 ms)"
     ))
 }
 

@@ -184,6 +184,10 @@ impl Places {
             };
             Some((name, rtype))
         })?;
+        // Ours have a word in its place.
+        if name.is_wildcard() {
+            return None;
+        }
         let is_wildcard = name.labels().next()? == self.wildcard.as_bytes();
         let name = match is_wildcard {
             true => name.parent()?.wildcard_child()?,

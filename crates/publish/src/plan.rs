@@ -266,7 +266,7 @@ pub fn plan<'w>(
     plan.ours.sort_unstable();
     plan.ours.dedup();
     for name in &plan.ours {
-        let is_left = goals.wanted.contains(name) || goals.untouched.contains(name);
+        let is_left = goals.has(name) || goals.untouched.contains(name);
         if !is_left && settings.scope.has(name) && zone.takes(name) {
             plan.changes.extend(judge.unwanted(name));
         }
@@ -298,7 +298,7 @@ impl Plan {
     /// Lists what was another program's and is not wanted: other hosts may share its owner.
     fn keep_adoptable(&mut self, nodes: &Nodes<'_>, goals: &Goals<'_>) {
         for name in nodes.names() {
-            if goals.wanted.contains(name) || self.kept.contains_key(name) {
+            if goals.has(name) || self.kept.contains_key(name) {
                 continue;
             }
             if let Some(owner) = nodes.adoptable(name) {

@@ -338,7 +338,9 @@ impl<P: Provider> Publisher<P> {
             if self.is_withdrawing && !self.provider.finds_all(&zone.apex) {
                 return Err(Failure::Unlisted);
             }
+            let begin = Instant::now();
             let mut planned = plan(wishes.iter().copied(), &*content, &self.config.settings);
+            let planning = begin.elapsed();
             drop(content);
             self.provider.adjust(&mut planned).await?;
             self.spare(&mut planned);
@@ -359,7 +361,7 @@ impl<P: Provider> Publisher<P> {
                 cycle.kept = planned.kept;
                 return Ok(cycle);
             }
-            let is_outdated = self.carry_out(zone, &mut planned).await?;
+            let is_outdated = self.carry_out(zone, &mut planned, planning).await?;
             cycle.kept = planned.kept;
             if !is_outdated {
                 break;
@@ -374,6 +376,7 @@ impl<P: Provider> Publisher<P> {
         &mut self,
         zone: &mut ZoneState,
         planned: &mut Plan,
+        planning: Duration,
     ) -> Result<bool, Failure> {
         if planned.changes.is_empty() {
             return Ok(false);
@@ -381,7 +384,7 @@ impl<P: Provider> Publisher<P> {
         let publisher = Arc::clone(&self.config.name);
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
         let (create, update, delete) = (count(Op::Create), count(Op::Update), count(Op::Delete));
-        tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, "reconcile: planned changes");
+        tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
         let changes = std::mem::take(&mut planned.changes);
         let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
         let Applied { outcomes, failure } = applied.await;
@@ -589,7 +592,7 @@ fn sources(names: &[&Name], wanted: &Wanted) -> Vec<Arc<Vec<String>>> {
             {
                 Some(known) if known.is_empty() => *known = Arc::clone(&alone),
                 Some(known) if known.last() != alone.last() => {
-                    Arc::make_mut(known).extend_from_slice(&alone)
+                    Arc::make_mut(known).extend_from_slice(&alone);
                 }
                 _ => {}
             }

@@ -29,8 +29,8 @@ pub enum Target {
 /// What the names of a zone are to have.
 #[derive(Debug, Default)]
 pub(super) struct Goals<'w> {
-    /// Names that have a goal.
-    pub(super) wanted: BTreeSet<&'w Name>,
+    /// Names that have a goal, sorted.
+    wanted: Vec<&'w Name>,
     /// Names that are wanted and stay as they are.
     pub(super) untouched: BTreeSet<Name>,
     /// Names that are not published, and why.
@@ -126,11 +126,16 @@ impl<'w> Goals<'w> {
                 let why = "others are not told addresses such as it has: write 'target'";
                 goals.keep(name, State::Private, why);
             } else {
-                goals.wanted.insert(name);
+                goals.wanted.push(name);
                 each(name, &merged.goal(name, settings));
             }
         }
         goals
+    }
+
+    /// Whether a name has a goal.
+    pub(super) fn has(&self, name: &Name) -> bool {
+        self.wanted.binary_search(&name).is_ok()
     }
 
     /// Notes that a name is not published.

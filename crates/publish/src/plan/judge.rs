@@ -54,15 +54,15 @@ struct Held {
 impl Judge<'_> {
     /// What becomes of a name that is wanted.
     pub(super) fn wanted(&self, name: &Name, goal: &Goal) -> Verdict {
-        let place = self.settings.places.of(name, Rtype::A);
-        if self.nodes.is_hidden(name) || place.is_some_and(|place| self.nodes.is_hidden(&place)) {
+        let mut held: Vec<Held> = mark::types(name)
+            .map(|rtype| self.held(name, rtype))
+            .collect();
+        let place = held.first().and_then(|held| held.place.as_ref());
+        if self.nodes.is_hidden(name) || place.is_some_and(|place| self.nodes.is_hidden(place)) {
             let why = "the zone hands it over to other servers (NS or DNAME), so that nobody \
                        would see it here";
             return Verdict::keep(State::Outside, why.to_owned());
         }
-        let mut held: Vec<Held> = mark::types(name)
-            .map(|rtype| self.held(name, rtype))
-            .collect();
         if self.settings.ownership == Ownership::None {
             // Without marks, a record that is as we would write it counts as written by us.
             for held in held.iter_mut().filter(|held| held.is_unmarked(goal)) {
@@ -87,11 +87,12 @@ impl Judge<'_> {
 
     /// What a name has of a type.
     fn held(&self, name: &Name, rtype: Rtype) -> Held {
+        let place = self.settings.places.of(name, rtype);
         Held {
             rtype,
-            place: self.settings.places.of(name, rtype),
             set: self.nodes.set(name, rtype),
-            holder: self.nodes.holder(name, rtype),
+            holder: self.nodes.holder(name, rtype, place.as_ref()),
+            place,
         }
     }
 
@@ -117,6 +118,17 @@ impl Judge<'_> {
             return Verdict {
                 kept: blocked.or(Some(Kept { state, why })),
                 change: None,
+            };
+        }
+        // The usual case, which needs no parts to be put together.
+        let stays = |held: &Held| {
+            held.set.as_ref() == sets.get(&held.rtype)
+                && held.set.is_some() == matches!(held.holder, Holder::Us(_))
+        };
+        if self.settings.adopt.is_empty() && held.iter().all(stays) {
+            return Verdict {
+                change: None,
+                kept: blocked,
             };
         }
         let parts = held.iter().filter_map(|held| {
@@ -204,7 +216,6 @@ impl Judge<'_> {
     /// The change of these parts, if there is one. Marks of other programs go with it that
     /// no type needs any more.
     fn change(&self, name: &Name, mut parts: Vec<Part>, held: &[Held]) -> Option<Change> {
-        parts.shrink_to_fit();
         let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
         let mut retired: Vec<Proof> = Vec::new();
         let mut needed: Vec<Proof> = Vec::new();
@@ -220,6 +231,9 @@ impl Judge<'_> {
             retired.retain(|proof| !needed.contains(proof));
         }
         let is_idle = retired.is_empty() && parts.iter().all(Part::stays);
+        if !is_idle {
+            parts.shrink_to_fit();
+        }
         (!is_idle && !parts.is_empty()).then(|| Change {
             name: name.clone(),
             parts,

@@ -1,5 +1,8 @@
 //! The content of a zone, and whose it is.
 
+use std::hash::BuildHasher as _;
+use std::hash::RandomState;
+
 use portolan_proto::Name;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
@@ -18,8 +21,14 @@ pub(super) struct Nodes<'z> {
     apex: &'z Name,
     /// The zone.
     zone: &'z dyn Content,
-    /// RRsets, in the order of their names.
+    /// Its RRsets.
     sets: Vec<(Name, RrsetRef<'z>)>,
+    /// The hash of each one's name and its place, sorted: numbers compare faster than names.
+    index: Vec<(u64, usize)>,
+    /// Makes the hashes.
+    hasher: RandomState,
+    /// Whether the zone hands anything over to other servers.
+    has_cuts: bool,
     /// Who we are, and whose records are taken over.
     settings: &'z Settings,
 }
@@ -43,11 +52,20 @@ pub(super) enum Holder {
 impl<'z> Nodes<'z> {
     /// Takes a zone.
     pub(super) fn of(zone: &'z dyn Content, settings: &'z Settings) -> Self {
-        let mut sets: Vec<_> = zone.rrsets().collect();
-        sets.sort_unstable_by(|one, other| {
-            (&one.0, one.1.rtype()).cmp(&(&other.0, other.1.rtype()))
+        let (sets, hasher): (Vec<_>, _) = (zone.rrsets().collect(), RandomState::new());
+        let mut index: Vec<_> = sets
+            .iter()
+            .map(|(name, _)| hasher.hash_one(name))
+            .zip(0..)
+            .collect();
+        index.sort_unstable();
+        let has_cuts = sets.iter().any(|(name, set)| {
+            set.rtype() == Rtype::DNAME || set.rtype() == Rtype::NS && name != zone.apex()
         });
         Self {
+            index,
+            hasher,
+            has_cuts,
             apex: zone.apex(),
             zone,
             sets,
@@ -62,11 +80,17 @@ impl<'z> Nodes<'z> {
 
     /// The RRsets of a name.
     fn at(&self, name: &Name) -> impl Iterator<Item = RrsetRef<'z>> {
-        let first = self.sets.partition_point(|(owner, _)| owner < name);
-        self.sets
+        let hash = self.hasher.hash_one(name);
+        let first = self.index.partition_point(|it| it.0 < hash);
+        let alike = self
+            .index
             .iter()
             .skip(first)
-            .map_while(move |(owner, set)| (owner == name).then_some(*set))
+            .take_while(move |it| it.0 == hash);
+        alike.filter_map(move |(_, at)| {
+            let (owner, set) = self.sets.get(*at)?;
+            (owner == name).then_some(*set)
+        })
     }
 
     /// The name of the zone.
@@ -91,7 +115,7 @@ impl<'z> Nodes<'z> {
 
     /// Whether another zone begins at a name or above it, or a DNAME above it hides it.
     pub(super) fn is_hidden(&self, name: &Name) -> bool {
-        let mut at = Some(name.clone());
+        let mut at = self.has_cuts.then(|| name.clone());
         while let Some(here) = at.filter(|here| here.is_within(self.apex)) {
             let has = |rtype| self.raw(&here, rtype).is_some();
             if here != *self.apex && has(Rtype::NS) || here != *name && has(Rtype::DNAME) {
@@ -102,18 +126,16 @@ impl<'z> Nodes<'z> {
         false
     }
 
-    /// Whose an RRset is.
-    pub(super) fn holder(&self, name: &Name, rtype: Rtype) -> Holder {
-        let Some(place) = self.settings.places.of(name, rtype) else {
+    /// Whose an RRset is, whose mark belongs at a `place`.
+    pub(super) fn holder(&self, name: &Name, rtype: Rtype, place: Option<&Name>) -> Holder {
+        let Some(place) = place else {
             return Holder::Nobody;
         };
-        let at_place = self.raw(&place, Rtype::TXT);
-        let own = at_place.and_then(|set| Proof::find(&place, set, plain));
-        if let Some((owner, proof)) = &own
-            && *owner == self.settings.owner
-        {
+        let at_place = self.raw(place, Rtype::TXT);
+        let mut own = at_place.and_then(|set| Proof::find(place, set, plain));
+        if let Some((_, proof)) = own.take_if(|(owner, _)| *owner == self.settings.owner) {
             return match proof.texts.len() {
-                1 => Holder::Us(proof.clone()),
+                1 => Holder::Us(proof),
                 _ => other(
                     State::Manual,
                     format!("other texts stand beside our mark at {place}"),
@@ -121,10 +143,10 @@ impl<'z> Nodes<'z> {
             };
         }
         let (owner, proofs) = self.before(name, rtype);
-        let is_taken_over = |proof: &Proof| proof.name == place && proof.texts.len() == 1;
+        let is_taken_over = |proof: &Proof| proof.name == *place && proof.texts.len() == 1;
         let is_free = at_place.is_none() || proofs.iter().any(is_taken_over);
         match (own, owner) {
-            _ if self.raw(&place, Rtype::CNAME).is_some() => other(
+            _ if self.raw(place, Rtype::CNAME).is_some() => other(
                 State::Conflict,
                 format!("{place}, where its mark would be, is an alias"),
             ),
@@ -171,10 +193,15 @@ impl<'z> Nodes<'z> {
     /// The names of RRsets that are ours, each once a type, also where only the mark is
     /// left.
     pub(super) fn owned(&self) -> impl Iterator<Item = Name> {
-        self.sets.iter().filter_map(|(place, set)| {
+        let usual = mark::rdata(&mark::text(&self.settings.owner));
+        let texts = self
+            .sets
+            .iter()
+            .filter(|(_, set)| set.rtype() == Rtype::TXT);
+        texts.filter_map(move |(place, set)| {
             let (name, rtype) = self.settings.places.marked(place)?;
-            let is_marked = set.rtype() == Rtype::TXT;
-            let is_ours = is_marked && matches!(self.holder(&name, rtype), Holder::Us(_));
+            let is_ours = set.rdata().eq([&*usual])
+                || matches!(self.holder(&name, rtype, Some(place)), Holder::Us(_));
             is_ours.then_some(name)
         })
     }
@@ -184,7 +211,8 @@ impl<'z> Nodes<'z> {
         let types = self
             .types(name)
             .filter(|rtype| mark::PUBLISHED.contains(rtype));
-        let mut holders = types.map(|rtype| self.holder(name, rtype));
+        let mut holders = types
+            .map(|rtype| self.holder(name, rtype, self.settings.places.of(name, rtype).as_ref()));
         holders.find_map(|holder| match holder {
             Holder::Before(owner, _) => Some(owner),
             _ => None,
