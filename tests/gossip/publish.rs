@@ -207,15 +207,14 @@ fn names_of_the_files_of_a_standby_are_published() -> anyhow::Result<()> {
     };
     let mut cluster = on_loopback(2)?;
     prepare(&mut cluster, &mock.directive(AT, "names all"));
-    let hosts = "hosts /dev/null {\n10.0.0.7 nas.example.org\nfallthrough\n}";
-    cluster
-        .node_mut(1)
-        .settings
-        .directives
-        .push(hosts.to_owned());
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("hosts");
+    let hosts = format!("hosts {} {{\nfallthrough\n}}", file.display());
+    cluster.node_mut(1).settings.directives.push(hosts);
     cluster.node_mut(0).start()?;
     mock.await_values(AT, "n1", "A 10.0.0.1")?;
     cluster.node_mut(1).start()?;
+    std::fs::write(file, "10.0.0.7 nas.example.org\n")?;
     mock.await_values(AT, "nas", "A 10.0.0.7")?;
     await_active(&cluster, &[true, false])?;
     cluster.node(1).control().destroy("app");

@@ -58,7 +58,7 @@ fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> a
 }
 
 #[test]
-fn files_are_published_without_containers() -> anyhow::Result<()> {
+fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::Result<()> {
     let Some(mock) = Mock::start()? else {
         return Ok(());
     };
@@ -66,12 +66,20 @@ fn files_are_published_without_containers() -> anyhow::Result<()> {
     let routers = "http:\n  routers:\n    web:\n      rule: Host(`web.example.org`)\n";
     std::fs::write(directory.path().join("web.yml"), routers)?;
     let corefile = format!(
-        "example.org:@dns {{\nhosts /dev/null {{\n10.0.0.1 nas.example.org\n}}\n\
-         traefik-externals {{\ndirectory {}\nhost_ip 10.0.0.2\n}}\n{}}}",
+        "example.org:@dns {{\nhosts {0}/hosts\n\
+         traefik-externals {{\ndirectory {0}\nhost_ip 10.0.0.2\n}}\n{1}}}",
         directory.path().display(),
         mock.directive("webhook", "names all")
     );
+    ensure!(
+        publish(&corefile, &["--once"], 1)?
+            .stderr
+            .contains("a file is missing")
+    );
+    std::fs::write(directory.path().join("hosts"), "10.0.0.1 nas.example.org\n")?;
     publish(&corefile, &["--once"], 0)?;
+    std::fs::write(directory.path().join("web.yml"), "http: [")?;
+    publish(&corefile, &["--once"], 1)?;
     ensure!(mock.values("webhook", "nas")? == "A 10.0.0.1");
     ensure!(mock.values("webhook", "web")? == "A 10.0.0.2");
     Ok(())

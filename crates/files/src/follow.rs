@@ -40,6 +40,8 @@ pub struct Handle {
     /// Becomes true once what the files said at first is served. A file that is
     /// not there does not hold it up.
     pub ready: watch::Receiver<bool>,
+    /// Becomes true once all files are there, understood and served.
+    pub whole: watch::Receiver<bool>,
     /// The files that cannot be parsed at all. A hosts file is never among them.
     pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
 }
@@ -110,6 +112,8 @@ pub(crate) struct Outlet {
     changes: mpsc::Sender<Batch>,
     /// Told when the first changes are served; gone from then on.
     ready: Option<watch::Sender<bool>>,
+    /// Told when all files are served; gone from then on.
+    whole: Option<watch::Sender<bool>>,
     /// Told which files cannot be parsed.
     broken: watch::Sender<BTreeSet<Arc<str>>>,
 }
@@ -300,13 +304,22 @@ impl Outlet {
     /// One that has sent nothing yet, and who hears of it.
     pub(crate) fn new(changes: mpsc::Sender<Batch>) -> (Self, Handle) {
         let (told, ready) = watch::channel(false);
+        let (is_whole, whole) = watch::channel(false);
         let outlet = Self {
+            whole: Some(is_whole),
             changes,
             ready: Some(told),
             broken: watch::Sender::default(),
         };
         let broken = outlet.broken.subscribe();
-        (outlet, Handle { ready, broken })
+        (
+            outlet,
+            Handle {
+                ready,
+                whole,
+                broken,
+            },
+        )
     }
 
     /// Notes whether a file is there and cannot be parsed.
@@ -324,8 +337,16 @@ impl Outlet {
 
     /// Sends changes, if any; the first time in any case, and then tells who
     /// waits once they are served.
-    pub(crate) async fn publish(&mut self, changes: Vec<Change>) -> Result<(), Stopped> {
-        let published = self.ready.take().map(announce);
+    pub(crate) async fn publish(
+        &mut self,
+        changes: Vec<Change>,
+        follower: &Follower,
+    ) -> Result<(), Stopped> {
+        let whole = self
+            .whole
+            .take_if(|_| self.broken.borrow().is_empty() && !follower.files.has_trouble());
+        let told: Vec<_> = self.ready.take().into_iter().chain(whole).collect();
+        let published = (!told.is_empty()).then(|| announce(told));
         if changes.is_empty() && published.is_none() {
             return Ok(());
         }
@@ -336,9 +357,11 @@ impl Outlet {
 }
 
 /// Tells who waits that a batch is served.
-fn announce(ready: watch::Sender<bool>) -> Box<dyn FnOnce() + Send> {
+fn announce(told: Vec<watch::Sender<bool>>) -> Box<dyn FnOnce() + Send> {
     Box::new(move || {
-        ready.send_replace(true);
+        for sender in told {
+            sender.send_replace(true);
+        }
     })
 }
 

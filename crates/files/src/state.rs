@@ -186,6 +186,11 @@ impl Files {
         plan
     }
 
+    /// Whether a path is missing, or something cannot be read.
+    pub(crate) fn has_trouble(&self) -> bool {
+        self.roots.iter().any(|it| it.reported) || self.entries.values().any(|it| it.reported)
+    }
+
     /// Takes what an order came to.
     pub(crate) fn complete(
         &mut self,

@@ -18,6 +18,8 @@ use crate::source::Source;
 pub(crate) struct Answered {
     /// Its rows, if it has no wishes.
     pub(crate) feed: Feed,
+    /// Whether all its files have been read, if it has files.
+    pub(crate) is_whole: Option<watch::Receiver<bool>>,
     /// Its own wishes.
     pub(crate) own: Wishes,
     /// Those of the whole block, if this source leads it. They outlast a reload with the source.
@@ -39,6 +41,9 @@ pub(crate) struct Gatherer {
     /// The publishers of all names, and their zones if the configuration has them.
     publishers: Vec<(Arc<str>, Vec<Name>)>,
 }
+
+/// How often it says that it waits for a source.
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Changes within this time are gathered together.
 const TOGETHER: Duration = Duration::from_millis(100);
@@ -69,6 +74,9 @@ impl Gatherer {
     /// That of a block with these sources, if it publishes all names.
     pub(crate) fn new(block: &ServerBlock, sources: &[&Source]) -> Option<Self> {
         let loads = sources.iter().flat_map(|it| it.loads());
+        let files = sources
+            .iter()
+            .filter_map(|it| it.answered()?.is_whole.clone());
         let publishers = block.publish.iter().filter(|it| it.all_names);
         Some(Self {
             lead: lead(sources)?.answered()?.clone(),
@@ -76,7 +84,10 @@ impl Gatherer {
                 .iter()
                 .filter_map(|it| it.answered().cloned())
                 .collect(),
-            complete: loads.map(|load| load.is_complete.clone()).collect(),
+            complete: loads
+                .map(|load| load.is_complete.clone())
+                .chain(files)
+                .collect(),
             zones: block.zones().cloned().collect(),
             publishers: publishers
                 .map(|it| (it.name.as_str().into(), it.zones.clone()))
@@ -92,7 +103,16 @@ impl Gatherer {
     /// Follows the sources, once all have said what they have.
     pub(crate) async fn run(mut self) {
         for source in &mut self.complete {
-            if source.wait_for(|is_complete| *is_complete).await.is_err() {
+            while tokio::time::timeout(PATIENCE, source.wait_for(|is| *is))
+                .await
+                .is_err()
+            {
+                tracing::warn!(
+                    plugin = "publish",
+                    "'names all' waits for an engine, or a file that is missing or cannot be read"
+                );
+            }
+            if !*source.borrow() {
                 return;
             }
         }

@@ -99,7 +99,10 @@ impl SourceConfig for HostsConfig {
                 context.stop.clone(),
             );
             Ok(Started {
-                answered,
+                answered: answered.map(|it| Answered {
+                    is_whole: Some(handle.whole),
+                    ..it
+                }),
                 ..Started::from_files(handle.ready, tellers)
             })
         })

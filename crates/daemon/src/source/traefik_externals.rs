@@ -120,7 +120,10 @@ impl SourceConfig for ExternalsConfig {
             );
             let tellers = Tellers::Traefik(config, handle.clone());
             Ok(Started {
-                answered,
+                answered: answered.map(|it| Answered {
+                    is_whole: Some(handle.whole),
+                    ..it
+                }),
                 ..Started::from_files(handle.ready, tellers)
             })
         })

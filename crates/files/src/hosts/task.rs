@@ -138,7 +138,7 @@ impl HostsTask {
                 "hosts loaded"
             );
         }
-        self.outlet.publish(changes).await
+        self.outlet.publish(changes, &self.follower).await
     }
 
     /// The rows of the configuration itself, if it has lines.

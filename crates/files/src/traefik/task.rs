@@ -123,7 +123,7 @@ impl TraefikTask {
                 () = moved(&mut self.config.host_ips) => {
                     let all = self.ledger.files();
                     let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
-                    if self.outlet.publish(changes.collect()).await.is_err() {
+                    if self.outlet.publish(changes.collect(), &self.follower).await.is_err() {
                         return;
                     }
                 }
@@ -153,7 +153,7 @@ impl TraefikTask {
                 "Traefik's files loaded"
             );
         }
-        self.outlet.publish(changes).await?;
+        self.outlet.publish(changes, &self.follower).await?;
         self.follower.watch().await;
         self.environment.watch().await;
         Ok(())
