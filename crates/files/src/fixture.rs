@@ -100,8 +100,13 @@ impl Running {
 
     /// The next batch.
     pub(crate) async fn next(&mut self) -> Shown {
-        let batch = self.batch().await.expect("a batch in time");
-        assert!(batch.published.is_none());
+        let mut batch = self.batch().await.expect("a batch in time");
+        // Only the one that makes the files whole wants to know.
+        if let Some(published) = batch.published.take() {
+            assert!(!*self.handle.whole.borrow());
+            published();
+            assert!(*self.handle.whole.borrow());
+        }
         self.show(batch)
     }
 

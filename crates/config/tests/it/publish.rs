@@ -92,7 +92,7 @@ fn mistakes_have_their_place_and_a_remedy() {
         (&format!("{good}max_delete 200%"), &["Corefile:6:12", "50%"]),
         (
             &format!("{good}types MX"),
-            &["Corefile:6:7", "A, AAAA and CNAME"],
+            &["Corefile:6:7", "A, AAAA, CNAME and PTR"],
         ),
         (&format!("{good}match ("), &["Corefile:6:7", "regexp"]),
         (
