@@ -48,12 +48,15 @@ pub(crate) fn table(results: &Results) -> String {
     if results.scenario.is_timed() {
         return timed_table(results);
     }
-    let peer = results.row(results.scenario.peer());
+    // Without that peer, builds are compared with the first one.
+    let peer = results
+        .row(results.scenario.peer())
+        .or_else(|| results.rows.first());
     let mut text = format!(
         "\n## {}\n\n| server | us/query | quartiles | x {} | qps | client us | lost % | MiB |\n\
          |---|---|---|---|---|---|---|---|\n",
         results.scenario.title(),
-        results.scenario.peer(),
+        peer.map_or("", |peer| &peer.name),
     );
     for row in &results.rows {
         let (lower, upper) = quartiles(row.samples.iter().map(|sample| sample.cost));
