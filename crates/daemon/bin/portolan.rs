@@ -1,5 +1,8 @@
 //! The `portolan` binary.
 
+#[cfg(all(target_arch = "x86_64", any(target_env = "musl", test)))]
+mod memcpy;
+
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
