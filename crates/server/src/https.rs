@@ -2,6 +2,7 @@
 
 mod activity;
 mod exchange;
+mod executor;
 pub(crate) mod request;
 
 use std::convert::Infallible;
@@ -18,7 +19,6 @@ use std::time::Duration;
 use std::time::Instant;
 
 use hyper::service::service_fn;
-use hyper_util::rt::TokioExecutor;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::Builder;
 use tokio::time::sleep;
@@ -144,8 +144,8 @@ impl Drop for OpenRequest {
 }
 
 /// HTTP within our bounds.
-fn builder() -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
+fn builder() -> Builder<executor::Eager> {
+    let mut builder = Builder::new(executor::Eager);
     builder.http1().max_buf_size(MAX_HEAD.into());
     builder
         .http2()

@@ -1,0 +1,25 @@
+//! Runs the requests of HTTP/2.
+
+use std::task::Context;
+use std::task::Waker;
+
+use hyper::rt::Executor;
+use hyper_util::rt::TokioExecutor;
+
+/// Runs a request at once, and gives it a task only if it has to wait. Most do not: their answer
+/// is local or in the cache.
+#[derive(Clone, Copy)]
+pub(super) struct Eager;
+
+// === impl Eager ===
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Eager {
+    fn execute(&self, request: F) {
+        let mut request = Box::pin(request);
+        // No wake-up is lost: a new task polls again, with a waker of its own.
+        let mut context = Context::from_waker(Waker::noop());
+        if request.as_mut().poll(&mut context).is_pending() {
+            TokioExecutor::new().execute(request);
+        }
+    }
+}
