@@ -16,8 +16,12 @@ use prometheus::Registry;
 use super::*;
 use crate::model::Model;
 use crate::plan::MaxDelete;
+use crate::plan::plan;
 use crate::plan::tests::settings;
 use crate::plan::tests::wishes;
+use crate::provider::Applied;
+use crate::provider::Outcome;
+use crate::provider::Questions;
 use crate::rfc2136::update::Update;
 
 /// A server that hands over no zones. Clones are the same.

@@ -1,0 +1,141 @@
+//! Listing a zone, planning, and having the changes made.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_feed::Wish;
+use tokio::time::Instant;
+
+use super::Cycle;
+use super::Publisher;
+use super::ZoneState;
+use crate::failure::Failure;
+use crate::plan::Kept;
+use crate::plan::Op;
+use crate::plan::Plan;
+use crate::plan::State;
+use crate::plan::plan;
+use crate::provider::Applied;
+use crate::provider::Outcome;
+use crate::provider::Provider;
+use crate::provider::Questions;
+
+/// So often is a zone listed again in one cycle because it has changed meanwhile.
+const ROUNDS: usize = 3;
+
+/// So many of the names that change together are logged.
+const MOST_LOGGED: usize = 100;
+
+// === impl Publisher ===
+
+impl<P: Provider> Publisher<P> {
+    /// Brings a zone in line with wishes.
+    pub(super) async fn reconcile(
+        &mut self,
+        zone: &mut ZoneState,
+        wishes: &[&Wish],
+    ) -> Result<Cycle, Failure> {
+        let mut cycle = Cycle::default();
+        for _ in 0..ROUNDS {
+            let names = wishes.iter().map(|wish| &wish.name);
+            let names = names.filter(|name| name.is_within(&zone.apex));
+            let questions = Questions {
+                names: names.chain(&zone.ours).collect(),
+                settings: Some(&self.config.settings),
+            };
+            let content = self.provider.list(&zone.apex, &questions).await?;
+            drop(questions);
+            if self.is_withdrawing && !self.provider.finds_all(&zone.apex) {
+                return Err(Failure::Unlisted);
+            }
+            let begin = Instant::now();
+            let mut planned = plan(wishes.iter().copied(), &*content, &self.config.settings);
+            let planning = begin.elapsed();
+            drop(content);
+            self.provider.adjust(&mut planned).await?;
+            self.spare(&mut planned);
+            zone.is_known |= planned.owned > 0;
+            zone.ours = std::mem::take(&mut planned.ours);
+            // A change may be made although its answer is lost.
+            let written = planned.changes.iter().filter(|it| it.op() != Op::Delete);
+            zone.ours.extend(written.map(|change| change.name.clone()));
+            let now = Instant::now();
+            cycle.next = zone.history.linger(&mut planned, self.config.linger, now);
+            zone.history.calm(&mut planned, now);
+            planned.hold(self.config.settings.max_delete, &zone.confirmed);
+            let held = planned.kept.iter();
+            let held = held.filter(|(_, kept)| kept.state == State::Held);
+            zone.held = held.map(|(name, _)| name.clone()).collect();
+            if self.config.is_dry_run {
+                self.tell_dry(zone, &planned);
+                cycle.kept = planned.kept;
+                return Ok(cycle);
+            }
+            let is_outdated = self.carry_out(zone, &mut planned, planning).await?;
+            cycle.kept = planned.kept;
+            if !is_outdated {
+                break;
+            }
+        }
+        zone.confirmed.clear();
+        Ok(cycle)
+    }
+
+    /// Has changes made. Says whether the zone is other than it was listed.
+    async fn carry_out(
+        &mut self,
+        zone: &mut ZoneState,
+        planned: &mut Plan,
+        planning: Duration,
+    ) -> Result<bool, Failure> {
+        if planned.changes.is_empty() {
+            return Ok(false);
+        }
+        let publisher = Arc::clone(&self.config.name);
+        let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
+        let (create, update, delete) = (count(Op::Create), count(Op::Update), count(Op::Delete));
+        tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
+        let changes = std::mem::take(&mut planned.changes);
+        let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
+        let Applied { outcomes, failure } = applied.await;
+        for change in changes.iter().skip(outcomes.len()) {
+            zone.history.forget(&change.name);
+            self.families.count_change(&publisher, change.op(), false);
+        }
+        let (now, mut made, mut is_outdated) = (Instant::now(), Vec::new(), false);
+        for (change, outcome) in changes.iter().zip(outcomes) {
+            let is_made = outcome == Outcome::Done;
+            self.families.count_change(&publisher, change.op(), is_made);
+            match outcome {
+                Outcome::Done => {
+                    if made.len() < MOST_LOGGED {
+                        self.tell_made(&zone.apex, change);
+                    }
+                    made.push(&change.name);
+                    zone.is_known = true;
+                    zone.history.made(change, now);
+                }
+                Outcome::Outdated => {
+                    is_outdated = true;
+                    let why = "the server has something at this name that it did not list";
+                    let (state, why) = (State::Manual, why.to_owned());
+                    planned
+                        .kept
+                        .insert(change.name.clone(), Kept { state, why });
+                }
+                Outcome::Refused(answer) => {
+                    let why = format!("the server refuses its change ({answer})");
+                    zone.history.refused(change, answer, now);
+                    let state = State::Refused;
+                    planned
+                        .kept
+                        .insert(change.name.clone(), Kept { state, why });
+                }
+            }
+        }
+        (self.on_change)(&zone.apex, &made);
+        let changes = made.len();
+        tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, changes, "reconcile: changes applied");
+        failure.map_or(Ok(is_outdated), Err)
+    }
+}

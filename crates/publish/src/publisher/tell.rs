@@ -1,0 +1,192 @@
+//! What a publisher tells people: lines of the log, reports and gauges.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use portolan_feed::Wanted;
+use portolan_feed::Wish;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+
+use super::Publisher;
+use super::ZoneState;
+use super::clock;
+use crate::plan::Change;
+use crate::plan::Kept;
+use crate::plan::Plan;
+use crate::plan::State;
+use crate::provider::Provider;
+use crate::report::Entries;
+use crate::report::Entry;
+
+// === impl Publisher ===
+
+impl<P: Provider> Publisher<P> {
+    /// Shows people the report of a zone.
+    pub(super) fn show(&self, zone: &ZoneState) {
+        let place = (Arc::clone(&self.config.name), zone.apex.clone());
+        self.reports.put(place, Arc::clone(&zone.report));
+    }
+
+    /// Says what has happened to a name.
+    pub(super) fn tell_made(&self, zone: &Name, change: &Change) {
+        let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
+        let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
+        tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, "published name changed");
+    }
+
+    /// Says what would be done, if that is not what was said last.
+    pub(super) fn tell_dry(&self, zone: &mut ZoneState, planned: &Plan) {
+        if zone.dry == planned.changes {
+            return;
+        }
+        let publisher = &*self.config.name;
+        for change in &planned.changes {
+            let op = change.op();
+            for (rtype, set) in change.values() {
+                let targets: Vec<String> = set.texts();
+                let (rtype, targets) = (rtype.to_string(), targets.join(" "));
+                tracing::info!(plugin = "publish", publisher, zone = %zone.apex, name = %change.name, "type" = rtype, targets, "dry-run: would {op}");
+            }
+        }
+        zone.dry.clone_from(&planned.changes);
+    }
+
+    /// What people are told of each name. What has become of it is logged once.
+    pub(super) fn entries(
+        &self,
+        zone: &ZoneState,
+        wanted: &Wanted,
+        wishes: &[&Wish],
+        kept: BTreeMap<Name, Kept>,
+    ) -> Entries {
+        let mut names: Vec<&Name> = wishes
+            .iter()
+            .map(|wish| &wish.name)
+            .chain(kept.keys())
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        let mut entries = Vec::with_capacity(names.len());
+        let sources = sources(&names, wanted);
+        let mixed = mixed(wishes);
+        for (name, sources) in names.into_iter().zip(sources) {
+            let (state, why) = match kept.get(name) {
+                Some(kept) => (kept.state, kept.why.clone()),
+                None => (State::Published, String::new()),
+            };
+            let before = zone.report.names.get(name);
+            let before = before.filter(|entry| entry.state == state);
+            if before.is_none() && state != State::Published {
+                let (publisher, state) = (&*self.config.name, state.to_string());
+                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, state, "name left alone: {why}");
+            }
+            let entry = Entry {
+                state,
+                why,
+                since: before.map_or_else(clock, |entry| entry.since),
+                sources,
+            };
+            if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
+                let publisher = &*self.config.name;
+                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, "a name is wanted with addresses and as an alias: addresses come first");
+            }
+            entries.push((name.clone(), entry));
+        }
+        Entries(entries)
+    }
+
+    /// Brings the gauges up to date.
+    pub(super) fn gauge(&mut self) {
+        let publisher = &*self.config.name;
+        let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let names = || {
+            self.zones
+                .iter()
+                .flat_map(|zone| zone.report.names.values())
+        };
+        for state in State::ALL {
+            let count = number(names().filter(|entry| entry.state == state).count());
+            let gauge = &self.families.records;
+            gauge
+                .with_label_values(&[publisher, &state.to_string()])
+                .set(count);
+            if state == State::Published {
+                self.families.former.records.add(count - self.share);
+                self.share = count;
+            }
+        }
+        let gauge = &self.families.active;
+        gauge
+            .with_label_values(&[publisher])
+            .set(self.is_active().into());
+        let failures = self.all().map(|zone| zone.schedule.failures());
+        let failures = failures.max().unwrap_or(0);
+        let gauge = &self.families.failures;
+        gauge.with_label_values(&[publisher]).set(failures.into());
+        let successes = self.zones.iter().map(|zone| zone.report.success);
+        let oldest = successes.min().flatten();
+        let oldest = oldest.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        if let Some(oldest) = oldest {
+            let seconds = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
+            let gauge = &self.families.success;
+            gauge.with_label_values(&[publisher]).set(seconds);
+        } else {
+            drop(self.families.success.remove_label_values(&[publisher]));
+        }
+    }
+}
+
+impl<P> Drop for Publisher<P> {
+    fn drop(&mut self) {
+        let publisher = &*self.config.name;
+        self.reports.remove(&self.config.name);
+        self.families.former.records.sub(self.share);
+        // What is not there any more raises no alarm.
+        for state in State::ALL {
+            let labels = [publisher, &state.to_string()];
+            drop(self.families.records.remove_label_values(&labels));
+        }
+        drop(self.families.active.remove_label_values(&[publisher]));
+        drop(self.families.failures.remove_label_values(&[publisher]));
+        drop(self.families.success.remove_label_values(&[publisher]));
+    }
+}
+
+/// Who wants each of some sorted names. The names of one source share their list.
+fn sources(names: &[&Name], wanted: &Wanted) -> Vec<Arc<Vec<String>>> {
+    let nobody = Arc::new(Vec::new());
+    let mut all = vec![nobody; names.len()];
+    for (source, wishes) in wanted {
+        let alone = Arc::new(vec![source.to_string()]);
+        for wish in wishes.iter() {
+            match names
+                .binary_search(&&wish.name)
+                .ok()
+                .and_then(|index| all.get_mut(index))
+            {
+                Some(known) if known.is_empty() => *known = Arc::clone(&alone),
+                Some(known) if known.last() != alone.last() => {
+                    Arc::make_mut(known).extend_from_slice(&alone);
+                }
+                _ => {}
+            }
+        }
+    }
+    all
+}
+
+/// The names that are wanted both with addresses and as aliases.
+fn mixed<'w>(wishes: &[&'w Wish]) -> BTreeSet<&'w Name> {
+    let names = |is_alias: bool| {
+        let is_meant = move |value: &Rdata| matches!(value, Rdata::Cname(_)) == is_alias;
+        wishes
+            .iter()
+            .filter(move |wish| wish.data.iter().any(is_meant))
+            .map(|wish| &wish.name)
+    };
+    let aliases: BTreeSet<&Name> = names(true).collect();
+    names(false).filter(|name| aliases.contains(name)).collect()
+}
