@@ -8,7 +8,7 @@ use std::time::Duration;
 use portolan_config::ServerBlock;
 use portolan_feed::{Feed, Ground, Listener, Wanted, Wish, Wishes};
 use portolan_proto::{Name, Rtype};
-use portolan_table::{Row, Source as Origin};
+use portolan_table::Row;
 use tokio::sync::{Notify, watch};
 
 use crate::source::Source;
@@ -132,8 +132,8 @@ impl Gatherer {
                 .replace(self.merge(&layers.collect::<Vec<_>>()));
             self.lead.is_gathered.send_replace(true);
             tokio::select! {
-                            () = changed.notified() => {}
-                            () = any_change(&mut own) => {}
+                () = changed.notified() => {}
+                () = any_change(&mut own) => {}
             }
             tokio::time::sleep(TOGETHER).await;
         }
@@ -152,7 +152,7 @@ impl Gatherer {
             }
         }
         all.sort_by_key(|&(wish, rank, _)| (&wish.name, rank));
-        let mut merged: BTreeMap<&Origin, Vec<Wish>> = BTreeMap::new();
+        let mut merged: BTreeMap<_, Vec<Wish>> = BTreeMap::new();
         for rivals in all.chunk_by(|one, other| one.0.name == other.0.name) {
             for &(wish, rank, origin) in rivals {
                 let mut wish = wish.clone();
