@@ -113,7 +113,7 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
         let mut is_gathered = gatherer.is_gathered();
         parts.publishers.gather([gatherer]);
         let gathered = tokio::time::timeout(RETRY, is_gathered.wait_for(|is| *is)).await;
-        gathered.context("a file is missing or cannot be read: its names would be deleted")??;
+        gathered.context("a file is missing or cannot be read, or its names have no address: they would be deleted")??;
     }
     let wishes = lead(&sources).and_then(Source::wishes).cloned();
     wishes.context("there is nothing to publish: the block has no 'docker-cluster'")

@@ -224,6 +224,11 @@ impl Follower {
         self.files.loaded_count()
     }
 
+    /// Whether each path is there, and each file has been read.
+    pub(crate) fn has_read_all(&self) -> bool {
+        !self.files.has_trouble()
+    }
+
     /// Lists what the paths stand for, and what to watch for that.
     async fn survey(&mut self) -> Result<Vec<Listing>, Stopped> {
         let target = Arc::clone(&self.target);
@@ -336,15 +341,16 @@ impl Outlet {
     }
 
     /// Sends changes, if any; the first time in any case, and then tells who
-    /// waits once they are served.
+    /// waits once they are served. The rows are whole once the task `has_all`
+    /// that they are made of, and no file is broken.
     pub(crate) async fn publish(
         &mut self,
         changes: Vec<Change>,
-        follower: &Follower,
+        has_all: bool,
     ) -> Result<(), Stopped> {
         let whole = self
             .whole
-            .take_if(|_| self.broken.borrow().is_empty() && !follower.files.has_trouble());
+            .take_if(|_| self.broken.borrow().is_empty() && has_all);
         let told: Vec<_> = self.ready.take().into_iter().chain(whole).collect();
         let published = (!told.is_empty()).then(|| announce(told));
         if changes.is_empty() && published.is_none() {

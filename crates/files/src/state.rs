@@ -186,9 +186,10 @@ impl Files {
         plan
     }
 
-    /// Whether a path is missing, or something cannot be read.
+    /// Whether a path is missing, or a file cannot be read or has yet to be.
     pub(crate) fn has_trouble(&self) -> bool {
-        self.roots.iter().any(|it| it.reported) || self.entries.values().any(|it| it.reported)
+        let is_unread = |it: &Entry| it.reported || it.loaded.is_none() || it.forgotten;
+        self.roots.iter().any(|it| it.reported) || self.entries.values().any(is_unread)
     }
 
     /// Takes what an order came to.

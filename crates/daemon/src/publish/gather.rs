@@ -109,7 +109,8 @@ impl Gatherer {
             {
                 tracing::warn!(
                     plugin = "publish",
-                    "'names all' waits for an engine, or a file that is missing or cannot be read"
+                    "'names all' waits for an engine, or a file that is missing, cannot be read \
+                     or has names without an address"
                 );
             }
             if !*source.borrow() {

@@ -138,7 +138,9 @@ impl HostsTask {
                 "hosts loaded"
             );
         }
-        self.outlet.publish(changes, &self.follower).await
+        self.outlet
+            .publish(changes, self.follower.has_read_all())
+            .await
     }
 
     /// The rows of the configuration itself, if it has lines.

@@ -76,6 +76,18 @@ fn a_file_that_is_filled_in_time_was_never_empty() {
 }
 
 #[test]
+fn a_late_file_is_trouble_until_it_has_settled() {
+    let mut files = Model::new();
+    files.see(0, Listing::Missing);
+    let order = files.look(1000, &[("hosts", 10)]).reads.remove(0);
+    files.unsettled(1000, &order);
+    assert!(files.state.has_trouble());
+    files.look(1500, &[("hosts", 10)]);
+    files.load(1500, "hosts", 10);
+    assert!(!files.state.has_trouble());
+}
+
+#[test]
 fn a_new_file_may_be_empty() {
     let mut files = Model::loaded("hosts", 10);
     let plan = files.look(1000, &[("hosts", 10), ("other", 0)]);

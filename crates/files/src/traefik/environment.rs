@@ -45,6 +45,11 @@ impl Environment {
         Arc::clone(&self.merged)
     }
 
+    /// Whether each file has been read.
+    pub(crate) fn has_read_all(&self) -> bool {
+        self.follower.as_ref().is_none_or(Follower::has_read_all)
+    }
+
     /// Looks at the files; whether the variables may be others.
     pub(crate) async fn look(&mut self) -> Result<bool, Stopped> {
         let Some(follower) = &mut self.follower else {

@@ -53,6 +53,8 @@ pub struct TraefikTask {
     follower: Follower,
     /// The variables of templates.
     environment: Environment,
+    /// The addresses that the rows in effect have.
+    host_ips: Vec<IpAddr>,
     /// The names in effect.
     ledger: Ledger,
     /// What the operator was told of each file.
@@ -96,7 +98,9 @@ impl TraefikTask {
         cancel: CancellationToken,
     ) -> Handle {
         let (outlet, handle) = Outlet::new(changes);
+        let host_ips = config.host_ips.borrow().clone();
         let task = Self {
+            host_ips,
             follower: Follower::new(directory(&config)),
             environment: Environment::new(env_files(&config), &config.variables),
             ledger: Ledger::default(),
@@ -121,9 +125,10 @@ impl TraefikTask {
                 () = self.follower.rest() => {}
                 () = self.environment.rest() => {}
                 () = moved(&mut self.config.host_ips) => {
+                    self.host_ips.clone_from(&self.config.host_ips.borrow());
                     let all = self.ledger.files();
                     let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
-                    if self.outlet.publish(changes.collect(), &self.follower).await.is_err() {
+                    if self.outlet.publish(changes.collect(), self.has_all()).await.is_err() {
                         return;
                     }
                 }
@@ -153,10 +158,17 @@ impl TraefikTask {
                 "Traefik's files loaded"
             );
         }
-        self.outlet.publish(changes, &self.follower).await?;
+        self.outlet.publish(changes, self.has_all()).await?;
         self.follower.watch().await;
         self.environment.watch().await;
         Ok(())
+    }
+
+    /// Whether no row is missing for want of a file, of variables or of an address.
+    fn has_all(&self) -> bool {
+        self.follower.has_read_all()
+            && self.environment.has_read_all()
+            && (!self.host_ips.is_empty() || self.ledger.name_count() == 0)
     }
 
     /// The changes that follow from a look.
@@ -272,7 +284,7 @@ impl TraefikTask {
 
     /// A change to a file's names.
     fn change(&self, path: Arc<str>, names: &[Name]) -> Change {
-        let host_ips = self.config.host_ips.borrow();
+        let host_ips = &self.host_ips;
         let mut rows = Vec::with_capacity(names.len() * host_ips.len());
         for name in names {
             rows.extend(host_ips.iter().map(|&address| Row {

@@ -80,6 +80,49 @@ async fn names_follow_the_address_of_the_host() {
 }
 
 #[tokio::test]
+async fn names_are_not_whole_until_the_host_has_an_address() {
+    let mut world = World::new();
+    world.write("d/a.yml", &rule("a"));
+    let (host, host_ips) = watch::channel(Vec::new());
+    let mut traefik = world.start(Config {
+        host_ips,
+        ..world.config()
+    });
+    traefik.first().await;
+    assert!(!*traefik.handle.whole.borrow());
+    host.send_replace(vec![[192, 0, 2, 8].into()]);
+    assert_eq!(traefik.next().await, [("a.yml", "a.example.")]);
+    assert!(*traefik.handle.whole.borrow());
+}
+
+#[tokio::test]
+async fn a_directory_without_names_is_whole_without_an_address() {
+    let mut world = World::new();
+    world.write("d/.keep", "");
+    let mut traefik = world.start(Config {
+        host_ips: watch::channel(Vec::new()).1,
+        ..world.config()
+    });
+    traefik.first().await;
+    assert!(*traefik.handle.whole.borrow());
+}
+
+#[tokio::test]
+async fn names_are_not_whole_until_the_variables_are_read() {
+    let mut world = World::new();
+    world.write("d/a.yml", &rule("a"));
+    let mut traefik = world.start(Config {
+        env_files: vec![world.text("env")],
+        ..world.config()
+    });
+    traefik.first().await;
+    assert!(!*traefik.handle.whole.borrow());
+    world.write("env", "A=b\n");
+    traefik.next().await;
+    assert!(*traefik.handle.whole.borrow());
+}
+
+#[tokio::test]
 async fn a_directory_that_appears_late_is_read() {
     let mut world = World::new();
     let mut traefik = world.start(world.config());
