@@ -55,6 +55,11 @@ impl Model {
 
     /// What a transfer gives.
     pub(crate) fn zone(&self) -> Zone {
+        self.zone_at(&Self::apex())
+    }
+
+    /// What a transfer gives, if the records are those of another zone.
+    pub(crate) fn zone_at(&self, apex: &Name) -> Zone {
         let records = self.0.iter().flat_map(|((owner, rtype), (ttl, data))| {
             data.iter().map(|rdata| ReplyRecord {
                 section: Section::Answer,
@@ -65,7 +70,7 @@ impl Model {
                 rdata: rdata.clone(),
             })
         });
-        let loaded = Zone::from_records(&Self::apex(), records);
+        let loaded = Zone::from_records(apex, records);
         loaded.unwrap_or_else(|mistake| panic!("{mistake}")).zone
     }
 

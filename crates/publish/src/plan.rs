@@ -33,6 +33,8 @@ pub use goal::Target;
 pub use networks::Network;
 pub use networks::Networks;
 pub(crate) use reverse::add_pointers;
+pub(crate) use reverse::keep_pointers;
+pub(crate) use reverse::waiting;
 pub use scope::Domain;
 pub use scope::Scope;
 

@@ -26,6 +26,7 @@ use crate::plan::Change;
 use crate::plan::Kept;
 use crate::plan::Settings;
 use crate::plan::add_pointers;
+use crate::plan::waiting;
 use crate::provider::Provider;
 use crate::report::Report;
 use crate::report::Reports;
@@ -232,7 +233,8 @@ impl<P: Provider> Publisher<P> {
         zone.schedule.begin();
         let wanted = self.all_wanted();
         let wishes = self.wishes(&wanted, &zone.apex, is_first);
-        let result = self.reconcile(zone, &wishes).await;
+        let waiting = waiting(&wanted, &self.config.name);
+        let result = self.reconcile(zone, &wishes, &waiting).await;
         self.provider.rest();
         let now = Instant::now();
         let publisher = &*self.config.name;

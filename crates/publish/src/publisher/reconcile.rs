@@ -1,9 +1,11 @@
 //! Listing a zone, planning, and having the changes made.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_feed::Wish;
+use portolan_proto::Name;
 use tokio::time::Instant;
 
 use super::Cycle;
@@ -14,6 +16,7 @@ use crate::plan::Kept;
 use crate::plan::Op;
 use crate::plan::Plan;
 use crate::plan::State;
+use crate::plan::keep_pointers;
 use crate::plan::plan;
 use crate::provider::Applied;
 use crate::provider::Outcome;
@@ -29,11 +32,12 @@ const MOST_LOGGED: usize = 100;
 // === impl Publisher ===
 
 impl<P: Provider> Publisher<P> {
-    /// Brings a zone in line with wishes.
+    /// Brings a zone in line with wishes. The `waiting` names, of any zone, have no address yet.
     pub(super) async fn reconcile(
         &mut self,
         zone: &mut ZoneState,
         wishes: &[&Wish],
+        waiting: &BTreeSet<&Name>,
     ) -> Result<Cycle, Failure> {
         let mut cycle = Cycle::default();
         for _ in 0..ROUNDS {
@@ -54,6 +58,7 @@ impl<P: Provider> Publisher<P> {
             drop(content);
             self.provider.adjust(&mut planned).await?;
             self.spare(&mut planned);
+            keep_pointers(&mut planned, waiting);
             zone.is_known |= planned.owned > 0;
             zone.ours = std::mem::take(&mut planned.ours);
             // A change may be made although its answer is lost.

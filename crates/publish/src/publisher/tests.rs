@@ -10,6 +10,7 @@ use portolan_feed::Turn;
 use portolan_feed::Wishes;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
+use portolan_table::Source;
 use portolan_zone::Zone;
 use prometheus::Registry;
 
@@ -80,7 +81,7 @@ impl Provider for Server {
             let mut asked = questions.all().into_iter();
             owner == zone || asked.any(|(name, places)| name == owner || places.contains(owner))
         });
-        Ok(Arc::new(found.zone()))
+        Ok(Arc::new(found.zone_at(zone)))
     }
 
     async fn apply(&mut self, _: &Name, changes: &[Change], _: bool) -> Applied {
@@ -134,6 +135,11 @@ fn names(prefix: &str, count: usize) -> Vec<Name> {
     (0..count).map(name).collect()
 }
 
+/// What one source wants.
+fn wanted(source: &str, wishes: Vec<Wish>) -> Wanted {
+    [(Source::HostsFile(source.into()), wishes.into())].into()
+}
+
 /// Brings the zone in line with names that are wanted, each with the same address.
 async fn reconcile(
     publisher: &mut Publisher<Server>,
@@ -142,7 +148,7 @@ async fn reconcile(
 ) -> Result<Cycle, Failure> {
     let wanted: Vec<Wish> = wanted.iter().flat_map(|name| wishes(name, "A 1")).collect();
     let wanted: Vec<&Wish> = wanted.iter().collect();
-    publisher.reconcile(zone, &wanted).await
+    publisher.reconcile(zone, &wanted, &BTreeSet::new()).await
 }
 
 #[tokio::test]
@@ -247,4 +253,26 @@ async fn names_that_a_cluster_does_not_share_are_neither_published_nor_deleted()
         .await
         .unwrap();
     assert_eq!(server.has(&names), [&names[0], &names[2]]);
+}
+
+#[tokio::test]
+async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
+    let server = Server::with(&[]);
+    let (mut publisher, mut zone) = start(&server);
+    zone.apex = "2.0.192.in-addr.arpa".parse().unwrap();
+    let top = Model::new().0.into_iter();
+    server.model().0 = top
+        .map(|((_, rtype), set)| ((zone.apex.clone(), rtype), set))
+        .collect();
+    publisher.config.zones.push(zone.apex.clone());
+    publisher.config.settings.types.push(Rtype::PTR);
+    let known = wishes(&names("app", 1)[0], "A 1");
+    let mut unknown = known.clone();
+    unknown[0].data.clear();
+    let pointer = (Name::reverse([192, 0, 2, 1].into()), Rtype::PTR);
+    for (wishes, is_there) in [(known, true), (unknown, true), (Vec::new(), false)] {
+        publisher.wanted = watch::channel(wanted("here", wishes)).1;
+        publisher.cycle(&mut zone, false).await;
+        assert_eq!(server.model().0.contains_key(&pointer), is_there);
+    }
 }
