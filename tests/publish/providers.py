@@ -241,7 +241,10 @@ class Gandi(Account):
 
 
 class Webhook(Account):
-    """With the option `simple` it has no TTLs, no wildcards, and one value for a name."""
+    """With the option `simple` it has no TTLs, no wildcards, and one value for a name.
+
+    With `duplicates` it refuses a record that exists: `early`, before it makes any, or `late`.
+    """
 
     def error(self, status, _, message):
         return status, message
@@ -264,6 +267,10 @@ class Webhook(Account):
                 plain = [it for it in body if not it["dnsName"].startswith("*")]
                 answer = [it | dict(targets=it["targets"][:1], recordTTL=0) for it in plain]
             case "POST", ["records"]:
+                duplicates = self.options.get("duplicates")
+                for it in body.get("create", []):
+                    if duplicates == "early" and self.find(it["dnsName"], it["recordType"]):
+                        raise Refusal(400, 0, "the record exists")
                 for it in body.get("delete", []) + body.get("updateOld", []):
                     if it not in listed:
                         raise Refusal(500, 0, "not as it was listed")
@@ -271,7 +278,7 @@ class Webhook(Account):
                 for it in body.get("updateNew", []) + body.get("create", []):
                     name, kind = it["dnsName"], it["recordType"]
                     if self.find(name, kind):
-                        raise Refusal(500, 0, "the record exists")
+                        raise Refusal(400 if duplicates else 500, 0, "the record exists")
                     for value in it["targets"]:
                         self.add(name, kind, value, it.get("recordTTL", 0))
                 return 204, None, {}

@@ -156,6 +156,27 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
 }
 
 #[test]
+fn an_equal_record_of_a_rival_is_neither_rolled_back_nor_marked() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for (when, count) in [("early", 1), ("early", 2), ("late", 1)] {
+        let account = &format!("webhook-{when}-{count}");
+        mock.control(account, &format!("set duplicates {when}"))?;
+        mock.control(account, "set rival n0.example.org A 198.51.100.1")?;
+        let containers = (0..count).map(|n| app(&format!("n{n}"), "198.51.100.1"));
+        let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
+        publisher.await_line(&["preflight check passed"])?;
+        ensure!(mock.values(account, "n0")? == "A 198.51.100.1", "{account}");
+        ensure!(
+            mock.values(account, "_portolan-a.n0")?.is_empty(),
+            "{account}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
     let Some(mock) = Mock::start()? else {
         return Ok(());

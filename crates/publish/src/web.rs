@@ -137,9 +137,10 @@ impl Web {
         let outcome = match later {
             None => self.write(zone, steps).await?,
             Some(records) => {
+                let places = &self.settings.places;
                 if steps
                     .iter()
-                    .any(|it| it.progress(records) == Progress::Overtaken)
+                    .any(|it| it.progress_among(steps, records, places) == Progress::Overtaken)
                 {
                     return Ok(Outcome::Outdated);
                 }
@@ -154,18 +155,10 @@ impl Web {
             return Ok(outcome);
         }
         let records = later.insert(self.read(zone).await?);
-        let is_made = steps
-            .iter()
-            .all(|it| it.progress(records) == Progress::Made);
         if let Api::Webhook(api) = &self.api
             && is_alone
-            && !is_made
         {
-            let begun = steps
-                .iter()
-                .rev()
-                .filter(|it| matches!(it.progress(records), Progress::Half | Progress::Made));
-            let back: Vec<Step> = begun.map(|it| it.undone().rebased(records)).collect();
+            let back = step::rollback(steps, records, &self.settings.places);
             if !back.is_empty() {
                 api.write(&mut self.client, &back, &self.settings.owner, false)
                     .await?;

@@ -11,6 +11,7 @@ use super::listing::Records;
 use super::listing::data;
 use super::listing::unquoted;
 use crate::mark;
+use crate::mark::Places;
 use crate::plan::Change;
 use crate::plan::Ownership;
 use crate::plan::Set;
@@ -149,6 +150,34 @@ impl Step {
         }
     }
 
+    /// How far it has come as one of some steps. Marks are sent first, so a new record that is
+    /// there without its mark is somebody else's, whatever its values.
+    pub(super) fn progress_among(
+        &self,
+        steps: &[Self],
+        records: &Records,
+        places: &Places,
+    ) -> Progress {
+        let is_missing = |mark: &Self| mark.progress(records) != Progress::Made;
+        match self.progress(records) {
+            Progress::Made if self.new_mark(steps, places).is_some_and(is_missing) => {
+                Progress::Overtaken
+            }
+            progress => progress,
+        }
+    }
+
+    /// The one of some steps that writes its mark, if it makes a new record.
+    pub(super) fn new_mark<'s>(&self, steps: &'s [Self], places: &Places) -> Option<&'s Self> {
+        if !self.before.is_empty() || self.key.1 == Rtype::TXT {
+            return None;
+        }
+        let place = places.of(&self.key.0, self.key.1)?;
+        steps
+            .iter()
+            .find(|it| it.marked.is_some() && it.key.0 == place)
+    }
+
     /// The same step from what a later listing has.
     pub(super) fn rebased(&self, records: &Records) -> Self {
         Self {
@@ -174,6 +203,19 @@ impl Step {
     fn operations(&self) -> usize {
         self.before.len().max(self.values.len())
     }
+}
+
+/// What takes back the refused steps of one name, in a zone that has these records now.
+pub(super) fn rollback(steps: &[Step], records: &Records, places: &Places) -> Vec<Step> {
+    let progress = |step: &Step| step.progress_among(steps, records, places);
+    let undo = |step: &Step| step.undone().rebased(records);
+    if steps.iter().all(|it| progress(it) == Progress::Made) {
+        // Nothing is missing, so what was refused may be a record that was there already.
+        let marks = steps.iter().filter_map(|it| it.new_mark(steps, places));
+        return marks.map(undo).collect();
+    }
+    let is_begun = |step: &&Step| matches!(progress(step), Progress::Half | Progress::Made);
+    steps.iter().rev().filter(is_begun).map(undo).collect()
 }
 
 /// Divides changes into batches of `most` operations. All of one change stay together.
