@@ -84,3 +84,32 @@ fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::
     ensure!(mock.values("webhook", "web")? == "A 10.0.0.2");
     Ok(())
 }
+
+#[test]
+fn a_publisher_with_other_zones_waits_until_their_names_are_gathered() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().display();
+    std::fs::write(directory.path().join("hosts"), "10.0.0.1 nas.example.org\n")?;
+    let directives = |zone: &str| {
+        let publisher = mock.directive("webhook", &format!("names all\ninterval 10s\nzone {zone}"));
+        format!("hosts {path}/hosts\n{publisher}")
+    };
+    let wide = directives("example.org");
+    publish(&format!(".:@dns {{\n{wide}}}"), &["--once"], 0)?;
+    mock.control("webhook", "guard nas.example.org")?;
+    let publisher = Publisher::with(&directives("sub.example.org"), [])?;
+    let Publisher { site, engine } = &publisher;
+    site.await_count("preflight check passed", 1)?;
+
+    let late = format!("{wide}traefik-externals {{\ndirectory {path}/late\nhost_ip 10.0.0.2\n}}");
+    site.rewrite(&block(engine, &late))?;
+    site.process.signal(Signal::SIGHUP)?;
+    publisher.await_line(&["nothing is published until"])?;
+    std::fs::create_dir(directory.path().join("late"))?;
+    site.await_count("preflight check passed", 2)?;
+    ensure!(mock.control("webhook", "damage")?.is_empty());
+    Ok(())
+}

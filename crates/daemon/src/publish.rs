@@ -183,9 +183,7 @@ impl Publishers {
             .unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut *stop, self.0.stop.child_token()).cancel();
         for gatherer in gatherers {
-            self.0
-                .tasks
-                .spawn(stop.clone().run_until_cancelled_owned(gatherer.run()));
+            gatherer.spawn(&self.0.tasks, stop.clone());
         }
     }
 

@@ -10,6 +10,8 @@ use portolan_feed::{Feed, Ground, Listener, Wanted, Wish, Wishes};
 use portolan_proto::{Name, Rtype};
 use portolan_table::Row;
 use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use crate::source::Source;
 
@@ -24,7 +26,7 @@ pub(crate) struct Answered {
     pub(crate) own: Wishes,
     /// Those of the whole block, if this source leads it. They outlast a reload with the source.
     pub(crate) gathered: Wishes,
-    /// Whether those have been gathered.
+    /// Whether those have been gathered for the configuration in effect.
     pub(crate) is_gathered: watch::Sender<bool>,
 }
 
@@ -100,8 +102,15 @@ impl Gatherer {
         self.lead.is_gathered.subscribe()
     }
 
+    /// Starts it, after the one before it was told to stop. That one has gathered for other
+    /// zones and sources, so new publishers wait for this one.
+    pub(crate) fn spawn(self, tasks: &TaskTracker, stop: CancellationToken) {
+        self.lead.is_gathered.send_replace(false);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(self.run(stop)));
+    }
+
     /// Follows the sources, once all have said what they have.
-    pub(crate) async fn run(mut self) {
+    async fn run(mut self, stop: CancellationToken) {
         for source in &mut self.complete {
             while tokio::time::timeout(PATIENCE, source.wait_for(|is| *is))
                 .await
@@ -128,10 +137,14 @@ impl Gatherer {
                 wanted.extend(rows.clone());
                 wanted
             });
-            self.lead
-                .gathered
-                .replace(self.merge(&layers.collect::<Vec<_>>()));
-            self.lead.is_gathered.send_replace(true);
+            let merged = self.merge(&layers.collect::<Vec<_>>());
+            // Under the lock of the flag, so that a last round cannot overtake a successor.
+            self.lead.is_gathered.send_modify(|is_gathered| {
+                if !stop.is_cancelled() {
+                    self.lead.gathered.replace(merged);
+                    *is_gathered = true;
+                }
+            });
             tokio::select! {
                 () = changed.notified() => {}
                 () = any_change(&mut own) => {}
