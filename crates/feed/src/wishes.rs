@@ -21,7 +21,7 @@ pub struct Wish {
     pub proxied: Option<bool>,
     /// The publishers that it is for, by name; none for all.
     pub publishers: Vec<Arc<str>>,
-    /// Why it is wanted. Other members are not told.
+    /// Why it is wanted.
     pub ground: Ground,
 }
 

@@ -279,6 +279,9 @@ impl<P: Provider> Publisher<P> {
     fn all_wanted(&self) -> Wanted {
         let mut wanted = self.wanted.borrow().clone();
         wanted.extend(self.others.wanted.iter().flat_map(|it| Wanted::clone(it)));
+        if !self.others.wanted.is_empty() {
+            drop_hidden(&mut wanted, &self.config.name);
+        }
         add_pointers(&mut wanted, &self.config.zones, &self.config.settings);
         wanted
     }
@@ -322,6 +325,25 @@ impl ZoneState {
     /// Somebody agrees that what is held goes. What is to go later is another matter.
     fn confirm(&mut self) {
         self.confirmed.append(&mut self.held);
+    }
+}
+
+/// Leaves a publisher those wishes for each name that have the first ground. A member can see
+/// to that only among its own.
+fn drop_hidden(wanted: &mut Wanted, publisher: &str) {
+    let all = wanted
+        .values()
+        .flat_map(|wishes| wishes.iter())
+        .filter(|wish| wish.is_for(publisher));
+    let last = all.clone().map(|wish| wish.ground).max();
+    let mut first = BTreeMap::new();
+    for wish in all.filter(|wish| Some(wish.ground) < last) {
+        let ground = first.entry(wish.name.clone()).or_insert(wish.ground);
+        *ground = wish.ground.min(*ground);
+    }
+    let counts = |wish: &Wish| first.get(&wish.name).is_none_or(|it| wish.ground <= *it);
+    for wishes in wanted.values_mut().filter(|it| !it.iter().all(counts)) {
+        *wishes = wishes.iter().filter(|it| counts(it)).cloned().collect();
     }
 }
 

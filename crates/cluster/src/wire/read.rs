@@ -405,7 +405,12 @@ impl<'a> Reader<'a> {
                 .transpose()?,
             proxied: self.flag()?.then(|| self.flag()).transpose()?,
             publishers: self.list(|it| it.text(MAX_ORIGIN).map(Arc::from))?,
-            ground: Ground::Labelled,
+            ground: match self.octet()? {
+                0 => Ground::Labelled,
+                1 => Ground::Written,
+                2 => Ground::Derived,
+                _ => return Err(WireError::Number),
+            },
         })
     }
 

@@ -1,6 +1,7 @@
 //! Messages to octets.
 
 use bytes::Bytes;
+use portolan_feed::Ground;
 use portolan_feed::Wish;
 use portolan_proto::Rdata;
 use portolan_table::Row;
@@ -365,6 +366,11 @@ fn write_wish(out: &mut Vec<u8>, wish: &Wish) {
     for publisher in &wish.publishers {
         write_short(out, publisher);
     }
+    out.push(match wish.ground {
+        Ground::Labelled => 0,
+        Ground::Written => 1,
+        Ground::Derived => 2,
+    });
 }
 
 /// A text, cut to what others read.

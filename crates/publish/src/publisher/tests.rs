@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 
 use portolan_feed::Board;
+use portolan_feed::Ground;
 use portolan_feed::Turn;
 use portolan_feed::Wishes;
 use portolan_proto::Rcode;
@@ -274,5 +275,22 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
         publisher.wanted = watch::channel(wanted("here", wishes)).1;
         publisher.cycle(&mut zone, false).await;
         assert_eq!(server.model().0.contains_key(&pointer), is_there);
+    }
+}
+
+#[tokio::test]
+async fn a_label_at_another_member_wins_if_it_is_for_this_publisher() {
+    let name = &names("app", 1)[0];
+    for (asked, host) in [("test", 2), ("other", 1)] {
+        let server = Server::with(&[]);
+        let (mut publisher, mut zone) = start(&server);
+        let (mut here, mut there) = (wishes(name, "A 1"), wishes(name, "A 2"));
+        here[0].ground = Ground::Written;
+        there[0].publishers.push(asked.into());
+        publisher.wanted = watch::channel(wanted("here", here)).1;
+        publisher.others.wanted = vec![Arc::new(wanted("there", there))];
+        publisher.cycle(&mut zone, true).await;
+        let found = server.model().0[&(name.clone(), Rtype::A)].1.clone();
+        assert_eq!(found, BTreeSet::from([vec![192, 0, 2, host]]));
     }
 }

@@ -143,7 +143,7 @@ fn statement(from: &MemberId, version: u64, is_able: bool) -> Message {
         ttl: Some(ttl),
         proxied: Some(false),
         publishers: vec!["far".into()],
-        ground: Ground::Labelled,
+        ground: Ground::Written,
     };
     let source = Source::Remote {
         member: from.shared(),
