@@ -77,6 +77,20 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_default_owner_is_warned_of_when_it_is_written_out() -> anyhow::Result<()> {
+    let variables = [
+        ("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1"),
+        ("EXTERNAL_DNS_RFC2136_ZONE", "example.org"),
+        ("EXTERNAL_DNS_OWNER_ID", "external-dns-docker"),
+    ];
+    let mut command = std::process::Command::new(crate::cli::site::BINARY);
+    let output = command.arg("check").env_clear().envs(variables).output()?;
+    let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(said.contains("hosts that share a zone"), "{said}");
+    Ok(())
+}
+
+#[test]
 fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
     let run = |name: &str, value: &str| {
         let mut command = std::process::Command::new(crate::cli::site::BINARY);

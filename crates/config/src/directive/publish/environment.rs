@@ -150,9 +150,11 @@ pub(crate) fn add_from_environment(
             Err(message) => refuse(message),
         }
     }
-    if all.text("owner-id").is_none() {
+    let owner = all.text("owner-id");
+    if owner.as_deref().is_none_or(|it| plain(it) == OWNER) {
+        let state = owner.map_or("is not set", |_| "has the default value");
         let message = format!(
-            "{} is not set: hosts that share a zone delete each other's names unless each has its \
+            "{} {state}: hosts that share a zone delete each other's names unless each has its \
              own",
             variable("owner-id")
         );
