@@ -113,6 +113,26 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let engine = FakeEngine::apart()?;
+    engine
+        .control()
+        .run(container("a", "refused.example.org", "198.51.100.1"));
+    let corefile = block(&engine, &mock.directive("gandi", ""));
+    let log = publish(&corefile, &["--once"], 4)?.stdout;
+    ensure!(log.contains("planned changes"), "{log}");
+    ensure!(!log.contains("changes applied"), "{log}");
+    mock.control("gandi", "set revoked")?;
+    let log = publish(&corefile, &["--once"], 1)?.stdout;
+    ensure!(log.contains("reconciliation failed"), "{log}");
+    ensure!(!log.contains("backing off"), "{log}");
+    Ok(())
+}
+
 /// Runs `portolan publish`, which has to end with a code.
 pub(super) fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<Ended> {
     let (corefile, key) = (Ports::choose().fill(corefile), key_file());

@@ -117,7 +117,7 @@ fn a_record_made_between_listing_and_write_does_not_become_ours() -> anyhow::Res
         mock.control(account, "set rival app.example.org A 203.0.113.1")?;
         let publisher =
             Publisher::with(&mock.directive(account, ""), [app("app", "198.51.100.1")])?;
-        publisher.await_line(&["changes applied"])?;
+        publisher.await_line(&["preflight check passed"])?;
         publisher.engine.control().run(app("next", "198.51.100.2"));
         mock.await_values(account, "next", "A 198.51.100.2")?;
         ensure!(

@@ -70,6 +70,8 @@ pub struct Publisher<P> {
     seat: Option<Seat>,
     /// What it last heard of the other members.
     others: Others,
+    /// Whether it ends after one cycle.
+    is_once: bool,
     /// Whether it has to find all that is ours, to delete it.
     is_withdrawing: bool,
     /// Tells people.
@@ -135,6 +137,7 @@ impl<P: Provider> Publisher<P> {
             search: config.zones.is_empty().then(|| zone(&Name::root())),
             seat: None,
             others: Others::default(),
+            is_once: false,
             is_withdrawing: false,
             config,
             provider,
@@ -268,9 +271,11 @@ impl<P: Provider> Publisher<P> {
             wait = wait.max(*pause);
             zone.schedule.postpone(now + wait);
         }
-        let backoff = format!("{wait:.1?}");
-        let consecutive_errors = zone.schedule.failures();
-        tracing::warn!(plugin = "publish", publisher, zone = %apex, backoff, consecutive_errors, "backing off before next reconciliation");
+        if !self.is_once {
+            let backoff = format!("{wait:.1?}");
+            let consecutive_errors = zone.schedule.failures();
+            tracing::warn!(plugin = "publish", publisher, zone = %apex, backoff, consecutive_errors, "backing off before next reconciliation");
+        }
         Arc::make_mut(&mut zone.report).failure = Some((err, hint));
         self.show(zone);
     }

@@ -31,6 +31,7 @@ pub enum Ending {
 impl<P: Provider> Publisher<P> {
     /// Runs one cycle in each zone. Names do not linger: no later cycle would delete them.
     pub async fn once(mut self) -> Ending {
+        self.is_once = true;
         self.config.linger = Duration::ZERO;
         self.look().await;
         let ending = self.all().map(ending).max().unwrap_or(Ending::Empty);

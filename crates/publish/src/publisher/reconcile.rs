@@ -140,7 +140,9 @@ impl<P: Provider> Publisher<P> {
         }
         (self.on_change)(&zone.apex, &made);
         let changes = made.len();
-        tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, changes, "reconcile: changes applied");
+        if changes > 0 {
+            tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, changes, "reconcile: changes applied");
+        }
         failure.map_or(Ok(is_outdated), Err)
     }
 }
