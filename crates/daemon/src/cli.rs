@@ -148,9 +148,9 @@ pub(crate) enum Shell {
 /// How a running server is asked.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Asker {
-    /// The server, `HOST:PORT` of its health endpoint [default: `PORTOLAN_AT`, else the one of
-    /// this host]
-    #[arg(long, value_name = "HOST:PORT")]
+    /// The server: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` for one of several
+    /// on this host [default: `PORTOLAN_AT`, else the one of this host]
+    #[arg(long, value_name = "SERVER")]
     pub(crate) at: Option<String>,
     /// Print JSON
     #[arg(long)]
@@ -237,9 +237,9 @@ pub(crate) enum PublishAction {
 /// Which server is watched.
 #[derive(Debug, clap::Args)]
 pub(crate) struct TopArgs {
-    /// The server, `HOST:PORT` of its health endpoint [default: `PORTOLAN_AT`, else the one of
-    /// this host]
-    #[arg(long, value_name = "HOST:PORT")]
+    /// The server: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` for one of several
+    /// on this host [default: `PORTOLAN_AT`, else the one of this host]
+    #[arg(long, value_name = "SERVER")]
     pub(crate) at: Option<String>,
 }
 
