@@ -8,6 +8,7 @@ mod clock;
 mod comparison;
 mod descriptors;
 mod distortion;
+pub(crate) mod dnssec;
 mod docker_names;
 mod edns;
 mod encrypted;

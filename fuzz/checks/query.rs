@@ -60,6 +60,7 @@ fn answer(out: &mut Vec<u8>, query: &Query<'_>) {
         ede: Some((Ede::NOT_READY, "the server is starting")),
         tcp_keepalive: Some(300),
         nsid: None,
+        compact_ok: false,
     };
     let head = ResponseHead::new(Rcode::BADVERS);
     let values = [

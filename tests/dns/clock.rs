@@ -40,7 +40,7 @@ const COREFILE: &str = "\
 const TTL: u32 = 300;
 
 /// Where Debian has the library, for any architecture.
-fn library() -> Option<PathBuf> {
+pub(super) fn library() -> Option<PathBuf> {
     let found = fs::read_dir("/usr/lib")
         .ok()?
         .filter_map(Result::ok)

@@ -2,7 +2,7 @@
 
 mod containers;
 mod copies;
-mod peer;
+pub(super) mod peer;
 
 use std::fmt::Write as _;
 use std::fs;

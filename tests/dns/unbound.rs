@@ -98,12 +98,21 @@ impl Unbound {
     /// Starts one that asks a server behind it and verifies what has to be
     /// signed by keys, given as DNSKEY records. It speaks UDP and TCP only.
     pub(super) fn validating(behind: SocketAddr, keys: &[String]) -> anyhow::Result<Self> {
+        Self::validating_with(behind, keys, "")
+    }
+
+    /// The same with further options of the server.
+    pub(super) fn validating_with(
+        behind: SocketAddr,
+        keys: &[String],
+        options: &str,
+    ) -> anyhow::Result<Self> {
         let ports = Ports::new();
         let anchors: String = keys
             .iter()
             .map(|key| format!("    trust-anchor: \"{key}\"\n"))
             .collect();
-        let further = format!("    ede: yes\n{anchors}");
+        let further = format!("    ede: yes\n{anchors}{options}");
         let configuration = configuration(ports.plain, behind, "validator iterator", &further);
         Self::run(launch(&configuration), ports)
     }

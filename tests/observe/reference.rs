@@ -17,6 +17,7 @@ use portolan_testkit::upstream::FakeUpstream;
 
 use super::exposition::Exposition;
 use crate::cli::site::Site;
+use crate::dns::dnssec::keys::Key;
 use crate::support::needs;
 
 /// Families, with their types and the names of their labels.
@@ -127,6 +128,20 @@ published.example:@dns {{
     )
 }
 
+/// A block that signs.
+const SIGNED: &str = "
+signed.example:@dns {
+    bind 127.0.0.1
+    file zone.db
+    dnssec {
+        key file KEY
+    }
+    transfer {
+        to 127.0.0.0/8
+    }
+}
+";
+
 /// A zone file.
 const ZONE: &str = "@ 60 SOA ns admin 1 60 60 60 60\n@ NS ns\nns A 192.0.2.1\n";
 
@@ -163,7 +178,7 @@ fn exposed(text: &str) -> anyhow::Result<Reference> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
+    if !needs(&["kdig", "dnssec-keygen"]) {
         return Ok(());
     }
     let documented = documented()?;
@@ -171,12 +186,14 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let directory = tempfile::tempdir()?;
     let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
     let authority = Authority::new()?;
+    let key = Key::new("-a 13 signed.example")?;
     let encrypted = free_port();
     let corefile =
         corefile(
             &engine.path().display().to_string(),
             &upstream.addr().to_string(),
         ) + &format!("https://.:{encrypted} quic://.:{encrypted} {{\nbind 127.0.0.1\ntls self\n}}");
+    let corefile = corefile + &SIGNED.replace("KEY", &key.stem);
     let site = Site::start_with(&corefile, |launch, _| {
         launch
             .file("names", "192.0.2.1 a.example\n")

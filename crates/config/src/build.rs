@@ -8,6 +8,7 @@ use crate::catalog;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
+use crate::directive::dnssec;
 use crate::directive::log;
 use crate::directive::root;
 use crate::directive::zone;
@@ -43,6 +44,7 @@ pub(crate) fn build(
     };
     let mut block = ServerBlock::read(keys, &mut setup);
     apply_environment(&mut block, raw, env);
+    dnssec::review(&block, sink);
     zone::review(&block, sink);
     Located::new(block, &raw.position)
 }

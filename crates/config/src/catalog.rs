@@ -124,10 +124,6 @@ const FOREIGN: &[(&str, &str)] = &[
         "write 'forward ZONE ADDRESS' with a server of the zone",
     ),
     (
-        "dnssec",
-        "sign the zone with the tools of BIND or Knot, and write 'file' with the signed file",
-    ),
-    (
         "etcd",
         "write 'forward ZONE ADDRESS' with a server that reads etcd, such as CoreDNS",
     ),
@@ -176,7 +172,7 @@ const FOREIGN: &[(&str, &str)] = &[
     ),
     (
         "sign",
-        "sign the zone with the tools of BIND or Knot, and write 'file' with the signed file",
+        "write 'file' with the unsigned file, and 'dnssec' with the keys",
     ),
     (
         "startup",

@@ -17,6 +17,7 @@ pub(crate) mod chaos;
 pub(crate) mod console;
 pub(crate) mod debug;
 pub(crate) mod dns64;
+pub(crate) mod dnssec;
 pub(crate) mod dnstap;
 pub(crate) mod docker_cluster;
 pub(crate) mod erratic;
@@ -74,6 +75,7 @@ use cache::Cache;
 use chaos::Chaos;
 use console::Console;
 use dns64::Dns64;
+use dnssec::Dnssec;
 use dnstap::Dnstap;
 use docker_cluster::DockerCluster;
 use erratic::Erratic;
@@ -194,6 +196,8 @@ directives! {
     acl: Vec<Located<Acl>> => Around,
     /// Who gets which zones.
     transfer: Vec<Located<Transfer>> => Around,
+    /// Which zones are signed, and with which keys.
+    dnssec: Option<Located<Dnssec>> => Around,
     /// The order of addresses in an answer.
     loadbalance: Option<Located<LoadBalance>> => Around,
     /// `minimal`: answers without their authority and additional sections.

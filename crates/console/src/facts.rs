@@ -74,10 +74,32 @@ pub struct ZoneFacts {
     pub directive: Told,
     /// How it stands to the name.
     pub state: ZoneState,
+    /// How it is signed, if it is signed here.
+    pub signing: Option<SigningFacts>,
     /// How many records it has.
     pub records: usize,
     /// Why its file is not taken as it is now.
     pub mistake: Option<String>,
+}
+
+/// How a zone is signed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SigningFacts {
+    /// The tags of the keys that sign.
+    pub keys: Vec<u16>,
+    /// Whether its denials are compact.
+    pub is_compact: bool,
+    /// Why it cannot be signed now.
+    pub fault: Option<SigningFault>,
+}
+
+/// Why a zone cannot be signed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SigningFault {
+    /// The times of all keys lie ahead, or behind.
+    NoActiveKey,
+    /// The clock is earlier than the build.
+    Clock,
 }
 
 /// How a zone stands to a name in it.

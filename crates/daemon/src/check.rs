@@ -23,7 +23,7 @@ use crate::load::{LoadError, Origin};
 use crate::pipeline::check_zones;
 use crate::source::Directives;
 use crate::terminal::{complain, print};
-use crate::{addresses, dnstap, translate};
+use crate::{addresses, dnssec, dnstap, translate};
 
 /// Checks the file named, or the one that would be served: prints warnings
 /// and the order of stages, or every mistake. For programs it is all in JSON.
@@ -83,7 +83,7 @@ fn doubts(loaded: &Loaded) -> Vec<Finding> {
                 Finding::from(&Warning { position, message })
             }));
         }
-        for finding in check_zones(block) {
+        for finding in check_zones(block).into_iter().chain(dnssec::check(block)) {
             let finding = Finding::in_zone(&finding, &block.position);
             if told.insert(finding.line.clone()) {
                 findings.push(finding);

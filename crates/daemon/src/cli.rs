@@ -130,8 +130,21 @@ pub(crate) enum Command {
     },
     /// List the names that other DNS servers are told, and what becomes of each
     Publish(PublishArgs),
+    /// Tell what others need to know of signed zones; no server is asked
+    #[command(subcommand)]
+    Dnssec(DnssecAction),
     /// Print the version
     Version,
+}
+
+/// What to tell of signed zones.
+#[derive(Debug, Subcommand)]
+pub(crate) enum DnssecAction {
+    /// Print the DS records that the parent of a zone needs
+    Ds {
+        /// The zone
+        zone: String,
+    },
 }
 
 /// A shell that completes command lines.

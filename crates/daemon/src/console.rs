@@ -20,6 +20,7 @@ mod records;
 mod routes;
 mod search;
 mod series;
+mod signing;
 mod sources;
 mod steps;
 mod traffic;

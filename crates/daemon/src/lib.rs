@@ -17,6 +17,7 @@ mod clusters;
 mod completions;
 mod console;
 mod convert;
+mod dnssec;
 mod dnstap;
 mod flush;
 mod generation;
@@ -53,7 +54,7 @@ use std::process::ExitCode;
 use portolan_telemetry::admin::Method;
 
 use crate::ask::{ask, ask_or_socket};
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, DnssecAction};
 use crate::terminal::{complain, print};
 
 /// Runs the program with the arguments of the process.
@@ -123,6 +124,9 @@ pub fn main() -> ExitCode {
             once::publish(&cli.options, args)
         }
         Some(Command::Publish(args)) => publish::publish(&cli.options, args),
+        Some(Command::Dnssec(DnssecAction::Ds { zone })) => {
+            report(dnssec::ds(&cli.options, zone).map(|text| print(&text)))
+        }
         Some(Command::Version) => {
             print(&version::lines().join("\n"));
             ExitCode::SUCCESS

@@ -14,7 +14,7 @@ pub(crate) const REVISION: &str = match option_env!("PORTOLAN_REVISION") {
 };
 
 /// When it was built, in RFC 3339; empty where the build did not say.
-const BUILD_TIME: &str = match option_env!("PORTOLAN_BUILD_TIME") {
+pub(crate) const BUILD_TIME: &str = match option_env!("PORTOLAN_BUILD_TIME") {
     Some(time) => time,
     None => "",
 };

@@ -122,6 +122,8 @@ impl Ede {
     pub const NO_REACHABLE_AUTHORITY: Self = Self(22);
     /// The network failed on the way to an upstream.
     pub const NETWORK_ERROR: Self = Self(23);
+    /// Nobody may ask for this type (RFC 9824 §3.5).
+    pub const INVALID_QUERY_TYPE: Self = Self(30);
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub struct Edns<'a> {
     pub version: u8,
     /// The DO bit: the sender wants DNSSEC records (RFC 3225).
     pub dnssec_ok: bool,
+    /// The CO bit: the sender takes NXDOMAIN with a compact denial (RFC 9824 §5.1).
+    pub compact_ok: bool,
     /// The options, known to be well-formed.
     pub options: EdnsOptions<'a>,
 }
@@ -40,6 +42,8 @@ pub struct EdnsReply<'a> {
     pub tcp_keepalive: Option<u16>,
     /// Name of the server.
     pub nsid: Option<&'a [u8]>,
+    /// The CO bit (RFC 9824 §5.1).
+    pub compact_ok: bool,
 }
 
 /// The options of an OPT record, in wire form.
@@ -58,6 +62,7 @@ impl<'a> Edns<'a> {
             extended_rcode,
             version,
             dnssec_ok: high & 0x80 != 0,
+            compact_ok: high & 0x40 != 0,
             options: EdnsOptions::read(rdata)?,
         })
     }
@@ -90,10 +95,11 @@ impl EdnsReply<'_> {
         out.push(0);
         out.extend_from_slice(&Rtype::OPT.0.to_be_bytes());
         out.extend_from_slice(&self.udp_payload.to_be_bytes());
-        // RFC 6891 §6.1.3: upper bits of the RCODE, version 0, DO, zero. The
+        // RFC 6891 §6.1.3: upper bits of the RCODE, version 0, DO, CO, zero. The
         // DO bit is echoed (RFC 3225 §3).
         out.push(u8::try_from(rcode.0 >> 4 & 0xff).unwrap_or(0));
-        out.extend_from_slice(&[0, u8::from(dnssec_ok) << 7, 0]);
+        let flags = u8::from(dnssec_ok) << 7 | u8::from(self.compact_ok) << 6;
+        out.extend_from_slice(&[0, flags, 0]);
         let length = u16::try_from(self.wire_len() - 11).unwrap_or(0);
         out.extend_from_slice(&length.to_be_bytes());
         if let Some(timeout) = self.tcp_keepalive {

@@ -324,6 +324,12 @@ impl<'a> Query<'a> {
     pub fn dnssec_ok(&self) -> bool {
         self.edns.is_some_and(|edns| edns.dnssec_ok)
     }
+
+    /// Whether the client wants DNSSEC records, and takes NXDOMAIN with a compact denial.
+    pub fn compact_ok(&self) -> bool {
+        self.edns
+            .is_some_and(|edns| edns.dnssec_ok && edns.compact_ok)
+    }
 }
 
 // === RawRecord ===

@@ -58,7 +58,12 @@ impl Reply {
     /// Puts the message together, as an answer to `question`: name, type and class
     /// in wire form. `None` if it would be too long, or a record is not sound.
     pub fn to_message(&self, question: &[u8]) -> Option<Message> {
-        let mut wire = vec![0; HEADER_LEN];
+        let lengths = self
+            .records
+            .iter()
+            .map(|r| r.owner.as_wire().len() + 10 + r.rdata.len());
+        let mut wire = Vec::with_capacity(HEADER_LEN + question.len() + lengths.sum::<usize>());
+        wire.resize(HEADER_LEN, 0);
         wire.extend_from_slice(question);
         let qname = Qname::read(question)?;
         let mut counts = [0u16; 3];

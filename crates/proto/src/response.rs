@@ -313,6 +313,7 @@ impl<'b> ResponseWriter<'b> {
                 ede: None,
                 tcp_keepalive: None,
                 nsid: None,
+                compact_ok: false,
             };
             reply.write_to(out, Rcode::NOERROR, dnssec_ok);
         }

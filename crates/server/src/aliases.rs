@@ -22,7 +22,7 @@ use crate::Way;
 /// question before.
 #[derive(Debug)]
 pub(crate) struct Lead {
-    /// The aliases.
+    /// The aliases, and the proofs that go with those of wildcards.
     records: Vec<ReplyRecord>,
     /// Whether the first is this server's own.
     is_authoritative: bool,
@@ -36,7 +36,9 @@ impl Lead {
         let is_authoritative = reply.flags.has(Flags::AUTHORITATIVE);
         let records = reply.records.into_iter();
         Self {
-            records: records.filter(|r| r.section == Section::Answer).collect(),
+            records: records
+                .filter(|r| r.section == Section::Answer || is_proof(r))
+                .collect(),
             is_authoritative,
         }
     }
@@ -47,6 +49,9 @@ impl Revert for Lead {
         if self.records.is_empty() {
             return;
         }
+        reply
+            .records
+            .retain(|r| !is_proof(r) || !self.records.contains(r));
         reply.records.splice(0..0, self.records.iter().cloned());
         // RFC 1035 §4.1.1: AA is about the first name. Nobody has verified its alias.
         let others = Flags::AUTHENTIC_DATA | Flags::AUTHORITATIVE;
@@ -57,6 +62,13 @@ impl Revert for Lead {
         };
         reply.flags = Flags(reply.flags.0 & !others | own);
     }
+}
+
+/// Whether a record is an NSEC beside the answer, or signs one (RFC 4035 §3.1.3.3).
+fn is_proof(record: &ReplyRecord) -> bool {
+    let signs_one =
+        record.rtype == Rtype::RRSIG && record.rdata.starts_with(&Rtype::NSEC.0.to_be_bytes());
+    record.section == Section::Authority && (record.rtype == Rtype::NSEC || signs_one)
 }
 
 /// A query as a client would ask it about the name that an alias points to.

@@ -16,3 +16,8 @@ pub(crate) fn unix_seconds() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_secs())
 }
+
+/// Seconds since 1970 in the 32 bits of an RRSIG record.
+pub(crate) fn signature_time() -> u32 {
+    u32::try_from(unix_seconds()).unwrap_or(u32::MAX)
+}

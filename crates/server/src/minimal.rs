@@ -2,6 +2,7 @@
 
 use portolan_proto::Message;
 use portolan_proto::Rcode;
+use portolan_proto::Rtype;
 use portolan_proto::Section;
 
 use crate::Finisher;
@@ -17,7 +18,11 @@ impl Finisher for Minimal {
         let mut records = response.records();
         let has_answer = records.any(|record| record.section == Section::Answer);
         drop(records);
-        if has_answer && response.rcode() == Rcode::NOERROR {
+        // RFC 4035 §3.1.3.3: an answer from a wildcard does not validate without its NSEC.
+        let has_proof = response
+            .records()
+            .any(|record| record.section == Section::Authority && record.rtype == Rtype::NSEC);
+        if has_answer && !has_proof && response.rcode() == Rcode::NOERROR {
             response.keep_answers();
         }
     }

@@ -20,8 +20,8 @@ use tokio::time::sleep_until;
 
 use crate::Block;
 use crate::Revert;
-use crate::Startup;
 use crate::Transport;
+use crate::awaited::Awaited;
 use crate::received::Received;
 use crate::tsig::Signing;
 
@@ -52,8 +52,8 @@ pub(crate) struct Pending {
     chain: Vec<Rrset>,
     /// The name to ask for, if it is not the query's own.
     target: Option<Name>,
-    /// Which sources may have the name in a moment.
-    awaited: Option<Startup>,
+    /// What it waits for before it begins anew.
+    awaited: Option<Awaited>,
     /// What was sent, if another question is asked in place of it: the last is what the
     /// client sent, each before it what took its place.
     sent: Vec<Sent>,
@@ -156,13 +156,13 @@ impl Pending {
         self
     }
 
-    /// The sources that may have the name in a moment, if any.
-    pub(crate) fn awaited(&self) -> Option<Startup> {
+    /// What it waits for before it begins anew, if anything.
+    pub(crate) fn awaited(&self) -> Option<Awaited> {
         self.awaited.clone()
     }
 
-    /// The same, of a name that sources may have in a moment.
-    pub(crate) fn early(mut self: Box<Self>, awaited: Startup) -> Box<Self> {
+    /// The same, which begins anew once something has come.
+    pub(crate) fn early(mut self: Box<Self>, awaited: Awaited) -> Box<Self> {
         self.awaited = Some(awaited);
         self
     }

@@ -140,10 +140,10 @@ impl Passage<'_> {
                 })
             }
             // It begins anew once it is known more.
-            Err(pending) if let Some(startup) = pending.awaited() => {
+            Err(pending) if let Some(awaited) = pending.awaited() => {
                 let block = Arc::clone(block);
                 let pending = Pending::new(block, query, received, "", Vec::new(), None);
-                Err(Box::new(pending).early(startup))
+                Err(Box::new(pending).early(awaited))
             }
             Err(pending) => Err(match reverts {
                 Some(reverts) => pending.in_place_of(Sent {

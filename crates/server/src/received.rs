@@ -79,6 +79,12 @@ pub(crate) fn frame<'a>(
     };
     let keepalive = tcp && asks(OPTION_TCP_KEEPALIVE);
     let nsid = block.and_then(Block::nsid);
+    let is_compact = |block: &Block| {
+        block
+            .zones()
+            .iter()
+            .any(|zones| zones.denies_compactly(&query.qname))
+    };
     Frame {
         limit: if received.transport != Transport::Udp {
             usize::from(u16::MAX)
@@ -89,5 +95,6 @@ pub(crate) fn frame<'a>(
         tcp_keepalive: keepalive.then_some(received.tcp_idle),
         ede: None,
         nsid: nsid.filter(|_| asks(OPTION_NSID)),
+        compact_ok: query.compact_ok() && block.is_some_and(is_compact),
     }
 }

@@ -123,6 +123,7 @@ mod tests {
     fn frame(limit: usize) -> Frame<'static> {
         Frame {
             nsid: None,
+            compact_ok: false,
             limit,
             recursion_available: true,
             tcp_keepalive: None,

@@ -13,6 +13,7 @@ use portolan_proto::Qname;
 use portolan_proto::Reply;
 
 use crate::Request;
+use crate::SigningJob;
 
 /// A directive that answers by itself.
 pub trait Stage: fmt::Debug + Send + Sync {
@@ -32,6 +33,11 @@ pub trait Stage: fmt::Debug + Send + Sync {
 
     /// Whether the addresses in its answers take turns to be first, as those of local names.
     fn turns_addresses(&self) -> bool {
+        false
+    }
+
+    /// Whether it would deny a name with a compact denial (RFC 9824).
+    fn denies_compactly(&self, _qname: &Qname) -> bool {
         false
     }
 
@@ -55,6 +61,8 @@ pub enum Said {
     Denied(Reply),
     /// A response that leads on to another name.
     Onward(Onward),
+    /// That it is to be asked again once signatures are made.
+    Unsigned(SigningJob),
     /// That it failed, and why.
     Failed(String),
 }

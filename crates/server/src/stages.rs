@@ -1,6 +1,7 @@
 //! What the stages of a block say, one after another.
 
 pub(crate) mod onward;
+mod signatures;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ use crate::Stage;
 use crate::Transport;
 use crate::UnknownAction;
 use crate::aliases::may_redirect;
+use crate::awaited::Awaited;
 use crate::local;
 use crate::local::End;
 use crate::local::Local;
@@ -223,6 +225,7 @@ impl<'a> Stages<'a> {
                     None
                 }
                 Said::Onward(onward) => Some(self.onward(plugin, onward, out)),
+                Said::Unsigned(job) => Some(self.await_signatures(job, out)),
                 Said::Failed(why) => {
                     let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
                     Some(Ok(outcome.because(why)))
@@ -264,7 +267,7 @@ impl<'a> Stages<'a> {
             && layers.any(|layer| layer.serves(qname, *qtype))
         {
             let pending = self.pending("", Vec::new(), None);
-            return Some(Err(pending.early(startup.clone())));
+            return Some(Err(pending.early(Awaited::Sources(startup.clone()))));
         }
         startup.shorten_ttls(out);
         Some(done)
@@ -354,7 +357,7 @@ impl<'a> Stages<'a> {
         if startup.was_waiting(self.received.looked_at) && self.may_turn_up(&found) {
             return Some(Err(self
                 .pending("", Vec::new(), None)
-                .early(startup.clone())));
+                .early(Awaited::Sources(startup.clone()))));
         }
         if let Some(lookups) = &self.block.hooks().lookups {
             lookups.looked_up(*qtype, found.plugin());

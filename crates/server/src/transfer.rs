@@ -31,6 +31,9 @@ pub struct Transfers {
     pub zones: ServedZones,
     /// What they were before.
     pub journals: Arc<ArcSwap<Journals>>,
+    /// The zones within these are never sent as changes: a client may have other records with the
+    /// same serial, from another server.
+    pub always_whole: Vec<Name>,
     /// Who gets them.
     pub rules: Vec<TransferRule>,
     /// How many transfers there are at a time.
@@ -112,6 +115,9 @@ impl Transfers {
         };
         if !is_newer(zone.soa().serial, serial) {
             return (Content::Soa(current), "soa");
+        }
+        if self.always_whole.iter().any(|it| zone.apex().is_within(it)) {
+            return (Content::Whole(current), "axfr");
         }
         let journals = self.journals.load();
         // The journal may be a moment behind.

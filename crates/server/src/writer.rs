@@ -34,6 +34,8 @@ pub(crate) struct Frame<'a> {
     pub(crate) ede: Option<(Ede, &'a str)>,
     /// Name of the server, if the client asked.
     pub(crate) nsid: Option<&'a [u8]>,
+    /// Whether the CO flag is echoed.
+    pub(crate) compact_ok: bool,
 }
 
 /// The start of a negative answer's SOA.
@@ -72,6 +74,7 @@ impl<'a> Frame<'a> {
             ede: self.ede,
             tcp_keepalive: self.tcp_keepalive,
             nsid: self.nsid,
+            compact_ok: self.compact_ok,
         }
     }
 

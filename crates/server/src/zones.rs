@@ -1,21 +1,30 @@
 //! The `file` and `auto` directives: answers from zones.
 
 use portolan_proto::Class;
+use portolan_proto::Ede;
 use portolan_proto::Name;
+use portolan_proto::Qname;
 use portolan_proto::Rcode;
 use portolan_proto::Reply;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 use portolan_zone::Answer;
 use portolan_zone::End;
+use portolan_zone::dnssec::Unsigned;
+use portolan_zone::dnssec::add_signatures;
+use prometheus::IntCounter;
 
 use crate::Fallthrough;
+use crate::Networks;
 use crate::Onward;
 use crate::Request;
 use crate::Said;
 use crate::ServedZones;
+use crate::SigningJob;
+use crate::SigningQueue;
 use crate::Stage;
 use crate::Way;
+use crate::clock::signature_time;
 
 /// Answers from zones, which may change while it does.
 #[derive(Debug)]
@@ -26,6 +35,21 @@ pub struct ZoneStage {
     zones: ServedZones,
     /// By apex, which names that do not exist go on.
     fallthrough: Vec<(Name, Fallthrough)>,
+    /// What it takes to sign, if any of the zones is signed here.
+    signing: Option<ZoneSigning>,
+}
+
+/// What it takes to answer from zones that are signed here.
+#[derive(Debug)]
+pub struct ZoneSigning {
+    /// Where signatures are made.
+    pub queue: SigningQueue,
+    /// The networks that the block tells clients apart by, if it does.
+    pub networks: Option<Networks>,
+    /// Counts RRsets whose signatures were kept.
+    pub hits: IntCounter,
+    /// Counts RRsets whose signatures were not.
+    pub misses: IntCounter,
 }
 
 // === impl ZoneStage ===
@@ -42,7 +66,14 @@ impl ZoneStage {
             plugin,
             zones,
             fallthrough,
+            signing: None,
         }
+    }
+
+    /// The same with what it takes to sign.
+    #[must_use]
+    pub fn signing(self, signing: Option<ZoneSigning>) -> Self {
+        Self { signing, ..self }
     }
 
     /// Whether a name goes on that a response denies.
@@ -65,6 +96,15 @@ impl Stage for ZoneStage {
         true
     }
 
+    fn denies_compactly(&self, qname: &Qname) -> bool {
+        let zones = self.zones.now();
+        let zone = zones
+            .apex_of(&qname.to_name())
+            .and_then(|apex| zones.zone(apex));
+        zone.and_then(|zone| zone.signer())
+            .is_some_and(|signer| signer.is_compact())
+    }
+
     fn answer(&self, request: &Request<'_>) -> Said {
         let query = request.query;
         if query.qclass != Class::IN {
@@ -72,10 +112,27 @@ impl Stage for ZoneStage {
         }
         let zones = self.zones.now();
         let answer = zones.answer(&query.qname.to_name(), query.qtype, query.dnssec_ok());
-        let Some(Answer { reply, end }) = answer else {
+        let Some(Answer {
+            mut reply,
+            end,
+            unsigned,
+        }) = answer
+        else {
             return Said::Next;
         };
+        if let Some(signing) = self.signing.as_ref().filter(|_| !unsigned.is_empty())
+            && let Some(said) = signing.sign(&mut reply, unsigned, request)
+        {
+            return said;
+        }
         let (target, way) = match end {
+            End::CompactDenial if !query.compact_ok() => {
+                reply.rcode = Rcode::NOERROR;
+                return Said::Reply(reply, None);
+            }
+            End::InvalidType => {
+                return Said::Reply(reply, Some((Ede::INVALID_QUERY_TYPE, String::new())));
+            }
             // The name that an alias leads to may be one of another stage.
             End::Denied { .. } if let Some(target) = missing_target(&reply) => (target, Way::Alias),
             End::Denied { passes: true } if self.passes(&reply, request) => {
@@ -93,8 +150,38 @@ impl Stage for ZoneStage {
     }
 }
 
-/// The name that aliases in a response lead to, if the zone lacks it. One that was signed
-/// elsewhere has nothing but its own names.
+// === impl ZoneSigning ===
+
+impl ZoneSigning {
+    /// Adds the signatures to a response, or gives what is said in its place.
+    fn sign(
+        &self,
+        reply: &mut Reply,
+        unsigned: Vec<Unsigned>,
+        request: &Request<'_>,
+    ) -> Option<Said> {
+        // A signature covers exactly the addresses that the client gets.
+        if let Some(networks) = &self.networks {
+            networks.keep_own(request.client.ip(), reply);
+        }
+        let count = unsigned.len();
+        match add_signatures(reply, unsigned, signature_time()) {
+            Ok(missing) if missing.is_empty() => {
+                self.hits.inc_by(count as u64);
+                None
+            }
+            Ok(missing) => {
+                self.misses.inc_by(missing.len() as u64);
+                let queue = self.queue.clone();
+                Some(Said::Unsigned(SigningJob { missing, queue }))
+            }
+            Err(error) => Some(Said::Failed(format!("cannot sign: {error}"))),
+        }
+    }
+}
+
+/// The name that aliases in a response lead to, if the zone lacks it. One that is signed
+/// has nothing but its own names.
 fn missing_target(reply: &Reply) -> Option<Name> {
     let is_signed = reply.records.iter().any(|r| r.rtype == Rtype::RRSIG);
     if is_signed || reply.rcode != Rcode::NXDOMAIN {

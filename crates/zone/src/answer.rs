@@ -1,5 +1,9 @@
 //! What a zone answers (RFC 1034 §4.3.2, RFC 4592, RFC 6672).
 
+mod signed;
+
+use std::sync::Arc;
+
 use portolan_proto::Class;
 use portolan_proto::Flags;
 use portolan_proto::MAX_NAME;
@@ -13,6 +17,8 @@ use portolan_proto::Section;
 
 use crate::Absence;
 use crate::Zone;
+use crate::dnssec::reply::Unsigned;
+use crate::dnssec::signer::Signer;
 use crate::fields;
 use crate::key;
 use crate::key::Key;
@@ -37,10 +43,13 @@ pub struct Question<'q> {
 /// What a zone says to a question.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The response, fit to be sent if nothing more is done.
+    /// The response, fit to be sent once it is signed.
     pub reply: Reply,
     /// How the search ended, and what may be done beyond the zone.
     pub end: End,
+    /// The RRsets of the response that get their signatures from
+    /// [`add_signatures`](crate::dnssec::add_signatures), in the order of its records.
+    pub unsigned: Vec<Unsigned>,
 }
 
 /// How the search for a name ended.
@@ -56,6 +65,11 @@ pub enum End {
         /// Whether the question may go on.
         passes: bool,
     },
+    /// The name does not exist, and a compact denial says so. The reply is NXDOMAIN, which only
+    /// clients may get that set the CO flag (RFC 9824 §5.1).
+    CompactDenial,
+    /// Nobody may ask for this type; the reply is FORMERR (RFC 9824 §3.5).
+    InvalidType,
     /// At a zone cut: the reply names its servers. Who may use `forward` gets the
     /// answer itself. Glue that does not fit sets TC (RFC 9471 §3.1).
     Referral {
@@ -84,6 +98,12 @@ struct Search<'z> {
     is_signed: bool,
     /// Whether there are NSEC records to prove a denial with.
     has_proofs: bool,
+    /// What signs the answer, if the zone is signed here and signatures are wanted.
+    signer: Option<&'z Arc<Signer>>,
+    /// Whether NSEC records are made for each question.
+    is_compact: bool,
+    /// The RRsets that are to be signed.
+    unsigned: Vec<Unsigned>,
     /// Whether another zone is closer to a name.
     is_closer: &'z dyn Fn(&Name) -> bool,
     /// Octets that may still be added beside the answer.
@@ -110,11 +130,15 @@ impl Zone {
         let key = Key::of(question.qname, self.apex())?;
         let top = self.tree().node(&[]);
         let has = |rtype| question.dnssec_ok && top.is_some_and(|node| node.has(rtype));
+        let signer = self.signer().filter(|_| question.dnssec_ok);
         let mut search = Search {
             zone: self,
             qtype: question.qtype,
-            is_signed: has(Rtype::RRSIG),
-            has_proofs: has(Rtype::NSEC),
+            is_signed: signer.is_some() || has(Rtype::RRSIG),
+            has_proofs: signer.is_some() || has(Rtype::NSEC),
+            signer,
+            is_compact: self.signer().is_some_and(|signer| signer.is_compact()),
+            unsigned: Vec::new(),
             is_closer: question.is_closer,
             room: MAX_MORE,
             reply: Reply {
@@ -123,14 +147,23 @@ impl Zone {
             },
         };
         let end = search.run(question.qname.clone(), key);
-        let Search { mut reply, .. } = search;
+        let Search {
+            mut reply,
+            mut unsigned,
+            ..
+        } = search;
         if end == End::Loop {
+            unsigned.clear();
             reply = Reply {
                 rcode: Rcode::SERVFAIL,
                 ..Reply::default()
             };
         }
-        Some(Answer { reply, end })
+        Some(Answer {
+            reply,
+            end,
+            unsigned,
+        })
     }
 }
 
@@ -157,12 +190,17 @@ impl Search<'_> {
         if let Some(step) = self.cut(&name, key) {
             return step;
         }
+        if self.is_compact
+            && let Some(step) = self.compact(&name, key)
+        {
+            return step;
+        }
         let tree = self.zone.tree();
         let octets = key.octets();
         match tree.spot(octets) {
             Spot::Node(node) => self.node(name, node, octets.is_empty()),
             Spot::Empty => {
-                self.deny_type(octets);
+                self.deny_name(octets);
                 self.denied(Rcode::NOERROR, true)
             }
             Spot::Nowhere(encloser) => {
@@ -176,7 +214,7 @@ impl Search<'_> {
                     }
                     Spot::Empty => {
                         self.deny_name(octets);
-                        self.deny_type(&wildcard);
+                        self.deny_name(&wildcard);
                         self.denied(Rcode::NOERROR, true)
                     }
                     Spot::Nowhere(_) => {
@@ -222,6 +260,9 @@ impl Search<'_> {
 
     /// Answers with the records of a name, or of the wildcard that it has them from.
     fn node(&mut self, name: Name, node: &Node, is_apex: bool) -> Step {
+        if self.zone.signer().is_some() && self.signed_node(&name, node) {
+            return Step::Done(End::Found);
+        }
         if self.qtype == Rtype::ANY {
             // RFC 8482 §4.2.
             let record = (Rtype::HINFO, 3600, b"\x07RFC8482\0".to_vec());
@@ -240,7 +281,7 @@ impl Search<'_> {
             self.add(Section::Answer, &name, node, set);
             return Step::Alias(target);
         }
-        self.deny_type(node.key.octets());
+        self.deny_at(&name, node);
         self.denied(Rcode::NOERROR, is_apex)
     }
 
@@ -277,7 +318,7 @@ impl Search<'_> {
         if self.is_signed {
             match node.set(Rtype::DS) {
                 Some(set) => self.add(Section::Authority, &owner, node, set),
-                None => self.deny_type(node.key.octets()),
+                None => self.deny_at(&owner, node),
             }
         }
         // Glue below the cut first: without it nobody gets there (RFC 9471 §2).
@@ -320,16 +361,17 @@ impl Search<'_> {
         })
     }
 
-    /// Proves that a name lacks a type, where the zone is signed: with its own NSEC or,
-    /// if it has no records, with the one that spans it (RFC 4035 §3.1.3.1).
-    fn deny_type(&mut self, key: &[u8]) {
-        match self.zone.tree().node(key).filter(|_| self.has_proofs) {
-            Some(node) => self.add_denial(node),
-            None => self.deny_name(key),
+    /// Proves that a name lacks a type, where the zone is signed (RFC 4035 §3.1.3.1). `node` has
+    /// its records.
+    fn deny_at(&mut self, name: &Name, node: &Node) {
+        match self.has_proofs {
+            true if self.is_compact => self.add_denial(&self.compact_node(name, node)),
+            true => self.add_denial(node),
+            false => {}
         }
     }
 
-    /// Proves that a name does not exist, where the zone is signed (RFC 4035 §3.1.3.2).
+    /// Proves that a name has no records, where the zone is signed (RFC 4035 §3.1.3.2).
     fn deny_name(&mut self, key: &[u8]) {
         if self.has_proofs {
             // Names below cuts have no NSEC.
@@ -409,6 +451,9 @@ impl Search<'_> {
             .rotated(0)
             .filter_map(|record| to_record(section, owner, record));
         self.reply.records.extend(records);
+        if let Some(signer) = self.signer {
+            return self.want_signatures(signer, section, owner, node, set);
+        }
         let signatures = node.set(Rtype::RRSIG).filter(|_| self.is_signed);
         let covered = set.rtype().0.to_be_bytes();
         for rdata in signatures.iter().flat_map(|set| set.rdata()) {

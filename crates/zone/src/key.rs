@@ -62,6 +62,11 @@ impl Key {
         Name::from_wire(&wire).unwrap_or_else(|_| apex.clone())
     }
 
+    /// Whether the first label of the name is an asterisk.
+    pub(crate) fn is_wildcard(&self) -> bool {
+        matches!(*self.0, [b'*', 0] | [.., 0, b'*', 0])
+    }
+
     /// The keys of the names from below the apex down to this one.
     pub(crate) fn path(&self) -> impl Iterator<Item = &[u8]> {
         let ends = self.0.iter().enumerate().filter(|(_, octet)| **octet == 0);

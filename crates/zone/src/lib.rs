@@ -13,6 +13,7 @@ mod answer;
 mod build;
 mod difference;
 pub mod disk;
+pub mod dnssec;
 mod fields;
 mod journal;
 mod journals;

@@ -11,7 +11,7 @@ mod generate;
 mod name;
 mod service;
 mod special;
-mod time;
+pub(crate) mod time;
 
 use std::sync::Arc;
 

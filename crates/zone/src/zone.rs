@@ -14,6 +14,7 @@ use sha2::Digest as _;
 use sha2::Sha256;
 
 use crate::build;
+use crate::dnssec::signer::Signer;
 use crate::key::Key;
 use crate::master;
 use crate::master::Include;
@@ -38,6 +39,8 @@ pub struct Zone {
     records: usize,
     /// The sum of the digests of all records.
     digest: u64,
+    /// What signs its answers, if it is signed here.
+    signer: Option<Arc<Signer>>,
 }
 
 /// A zone that was read.
@@ -117,6 +120,7 @@ impl Zone {
             apex,
             tree,
             has_cuts,
+            signer: None,
             records,
             digest,
         }
@@ -186,6 +190,22 @@ impl Zone {
         self.with(top.as_slice())
     }
 
+    /// What signs its answers, if it is signed here.
+    pub fn signer(&self) -> Option<&Arc<Signer>> {
+        self.signer.as_ref()
+    }
+
+    /// Whether it has signatures or NSEC3 parameters of its own.
+    pub fn is_presigned(&self) -> bool {
+        let top = self.tree.node(&[]);
+        top.is_some_and(|node| node.has(Rtype::RRSIG) || node.has(Rtype::NSEC3PARAM))
+    }
+
+    /// The zone with another signer.
+    pub(crate) fn with_signer(self, signer: Option<Arc<Signer>>) -> Self {
+        Self { signer, ..self }
+    }
+
     /// The names.
     pub(crate) fn tree(&self) -> &Tree {
         &self.tree
@@ -211,6 +231,7 @@ impl Zone {
             // A cut that went leaves nothing but a look too many.
             has_cuts: self.has_cuts || changed.any(|node| is_cut(node)),
             tree: self.tree.with(changes),
+            signer: self.signer.clone(),
             records,
             digest,
         }
@@ -284,7 +305,7 @@ pub(crate) fn to_record(section: Section, owner: &Name, record: &[u8]) -> Option
 }
 
 /// Whether names below this one are not answered from the zone.
-fn is_cut(node: &Node) -> bool {
+pub(crate) fn is_cut(node: &Node) -> bool {
     let is_apex = node.key.octets().is_empty();
     node.has(Rtype::DNAME) || !is_apex && node.has(Rtype::NS)
 }

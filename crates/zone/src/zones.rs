@@ -89,11 +89,16 @@ impl Zones {
     pub fn answer(&self, qname: &Name, qtype: Rtype, dnssec_ok: bool) -> Option<Answer> {
         let mut name = qname.clone();
         let mut before: Option<Reply> = None;
+        let mut unsigned = Vec::new();
         for _ in 0..MAX_ZONES {
             let Some((apex, zone)) = self.closest(&name, qtype) else {
                 let reply = before?;
                 let end = End::Outside { target: name };
-                return Some(Answer { reply, end });
+                return Some(Answer {
+                    reply,
+                    end,
+                    unsigned,
+                });
             };
             let zone = match zone {
                 Ok(zone) => zone,
@@ -109,7 +114,16 @@ impl Zones {
                 dnssec_ok,
                 is_closer: &is_closer,
             };
-            let Answer { reply, mut end } = zone.answer(question)?;
+            let Answer {
+                reply,
+                mut end,
+                unsigned: more,
+            } = zone.answer(question)?;
+            if unsigned.is_empty() {
+                unsigned = more;
+            } else {
+                unsigned.extend(more);
+            }
             if end == End::Loop {
                 return Some(failed(end));
             }
@@ -127,7 +141,11 @@ impl Zones {
                 None => reply,
             };
             let End::Outside { target } = end else {
-                return Some(Answer { reply, end });
+                return Some(Answer {
+                    reply,
+                    end,
+                    unsigned,
+                });
             };
             name = target;
             before = Some(reply);
@@ -175,7 +193,11 @@ fn failed(end: End) -> Answer {
         rcode: Rcode::SERVFAIL,
         ..Reply::default()
     };
-    Answer { reply, end }
+    Answer {
+        reply,
+        end,
+        unsigned: Vec::new(),
+    }
 }
 
 /// Most zones that the aliases of one question may lead through.
@@ -205,7 +227,8 @@ mod tests {
 
     /// The code, the end, and the owners and types of the records.
     fn ask(zones: &Zones, name: &str, qtype: Rtype) -> String {
-        let Some(Answer { reply, end }) = zones.answer(&name.parse().unwrap(), qtype, false) else {
+        let Some(Answer { reply, end, .. }) = zones.answer(&name.parse().unwrap(), qtype, false)
+        else {
             return "nothing".to_owned();
         };
         let records = reply.records.iter();

@@ -17,11 +17,11 @@ use crate::support::dig;
 use crate::support::needs;
 
 /// The secret of the key `xfr`, which all have.
-pub(super) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
+pub(crate) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
 
 /// Which server it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// BIND.
     Bind,
     /// NSD.
@@ -32,7 +32,7 @@ pub(super) enum Kind {
 
 /// A server with the zone `example.org`.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(crate) struct Peer {
     /// The process.
     process: Process,
     /// Where it answers.
@@ -43,7 +43,7 @@ pub(super) struct Peer {
 
 impl Kind {
     /// All of them.
-    pub(super) const ALL: [Self; 3] = [Self::Bind, Self::Nsd, Self::Knot];
+    pub(crate) const ALL: [Self; 3] = [Self::Bind, Self::Nsd, Self::Knot];
 
     /// The program.
     fn program(self) -> &'static str {
@@ -55,14 +55,14 @@ impl Kind {
     }
 
     /// Whether it is installed, with what asks it.
-    pub(super) fn is_there(self) -> bool {
+    pub(crate) fn is_there(self) -> bool {
         let (_, program) = self.program().rsplit_once('/').unwrap_or_default();
         needs(&[program, "dig"])
     }
 
     /// Starts it as a secondary of a server, at an address that is given; with the key if
     /// it is `signed`.
-    pub(super) fn secondary(
+    pub(crate) fn secondary(
         self,
         addr: SocketAddr,
         primary: SocketAddr,
@@ -95,7 +95,7 @@ impl Kind {
 
     /// Starts it as the primary of zones with one text, which is read again when it is told
     /// to. It tells `secondary` of changes; all of it is signed.
-    pub(super) fn primary(
+    pub(crate) fn primary(
         self,
         zones: &[String],
         text: &str,
@@ -189,17 +189,17 @@ impl Kind {
 
 impl Peer {
     /// Where it answers.
-    pub(super) fn addr(&self) -> SocketAddr {
+    pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 
     /// What it wrote.
-    pub(super) fn output(&self) -> String {
+    pub(crate) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
     /// Gives its zones another text.
-    pub(super) fn change(&self, text: &str) -> anyhow::Result<()> {
+    pub(crate) fn change(&self, text: &str) -> anyhow::Result<()> {
         let directory = self.process.directory();
         std::fs::write(directory.join(".aside"), text)?;
         std::fs::rename(directory.join(".aside"), directory.join("zone.db"))?;
@@ -207,7 +207,7 @@ impl Peer {
     }
 
     /// Waits until it has the same records as another server.
-    pub(super) fn await_copy(&self, of: SocketAddr) -> anyhow::Result<()> {
+    pub(crate) fn await_copy(&self, of: SocketAddr) -> anyhow::Result<()> {
         let key = format!("hmac-sha256:xfr:{SECRET}");
         let wanted = || transfer(of, &["-y", &key]);
         let same = || (transfer(self.addr, &[]).ok()? == wanted().ok()?).then_some(());
@@ -222,13 +222,13 @@ impl Peer {
 }
 
 /// A port for a server that others have to know before it starts.
-pub(super) fn place() -> SocketAddr {
+pub(crate) fn place() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
 /// The records of `example.org` that a server hands over; an error if it does not, or not
 /// as a whole.
-pub(super) fn transfer(from: SocketAddr, options: &[&str]) -> anyhow::Result<BTreeSet<String>> {
+pub(crate) fn transfer(from: SocketAddr, options: &[&str]) -> anyhow::Result<BTreeSet<String>> {
     let text = dig(
         from,
         &[&["example.org", "axfr", "+onesoa"], options].concat(),

@@ -33,9 +33,9 @@ fn stages(text: &str) -> Vec<String> {
 
 #[test]
 fn a_block_answers_if_a_stage_of_it_does() {
-    // It stands beside names that it publishes.
+    // These stand beside names to publish, or zones to sign.
     let alone = directive_names().into_iter();
-    for name in alone.filter(|name| *name != "publish") {
+    for name in alone.filter(|name| !matches!(*name, "publish" | "dnssec")) {
         let arguments = match name {
             "bind" => "127.0.0.1",
             "forward" => ". 192.0.2.1",

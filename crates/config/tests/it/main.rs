@@ -5,6 +5,7 @@ mod cluster;
 mod console;
 mod convert;
 mod directives;
+mod dnssec;
 mod docker;
 mod edge_cases;
 mod encrypted;

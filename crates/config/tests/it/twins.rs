@@ -460,6 +460,19 @@ fn questions_that_are_changed_refused_and_computed() {
 }
 
 #[test]
+fn signed_zones() {
+    assert_twins(
+        "a.org {\n file db\n dnssec a.org {\n key file K1 K2\n denial compact\n cds\n cache_capacity 7\n }\n}",
+        r#"
+        [[server]]
+        zones = "a.org"
+        file = [{ path = "db" }]
+        dnssec = { zones = "a.org", key-file = ["K1", "K2"], denial = "compact", cds = true, cache-capacity = 7 }
+        "#,
+    );
+}
+
+#[test]
 fn zones() {
     assert_twins(
         ". {\n root /nowhere\n file a\n file b b.org c.org {\n reload 0\n reload_by_mtime\n fallthrough\n }\n \

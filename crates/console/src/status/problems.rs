@@ -21,6 +21,7 @@ impl Health {
     pub(super) fn problems(&self) -> Vec<Problem> {
         let mut problems = self.critical();
         problems.extend(self.missing_zones());
+        problems.extend(self.unsigned_zone());
         problems.extend(self.failed_answers());
         problems.extend(self.warnings());
         problems.extend(self.unpublished());
@@ -115,6 +116,15 @@ impl Health {
             text,
             zone.remedy().to_owned(),
         ))
+    }
+
+    /// The first zone that should be signed and cannot be.
+    fn unsigned_zone(&self) -> Option<Problem> {
+        self.zones.iter().find_map(|zone| {
+            let (text, remedy) = zone.signing_fault()?;
+            let title = format!("The zone {} cannot be signed.", zone.apex);
+            Some(Problem::new("cannot_sign", "critical", title, text, remedy))
+        })
     }
 
     /// Answers that have failed within the last minute.

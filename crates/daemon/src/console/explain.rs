@@ -46,6 +46,7 @@ impl Console {
         let gathered = Gathered::about(&self.0, self.host(), &inquiry, &trace).await;
         let (found, mut near) = judge(&gathered.facts);
         near.extend(gathered.missing());
+        near.extend(gathered.facts.with_signatures());
         let records = trace.answers().into_iter().map(|record| {
             let (owner, ttl) = (record.owner, record.ttl);
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)

@@ -42,6 +42,7 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
                 local(gathered, trace, block, name, is_over)
             }
             _ if has_zones(name) => zone(gathered, trace, written, is_over),
+            "dnssec" => ("passes", gathered.facts.signing_step()),
             "cache" => cache(trace, is_over),
             "forward" => {
                 stanza += 1;

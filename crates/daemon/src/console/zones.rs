@@ -84,6 +84,7 @@ fn facts(block: &BlockAtWork, zone: &ZoneAtWork, name: &Name) -> ZoneFacts {
             written: block.zone_place(zone),
         },
         state: state_at(zone, name),
+        signing: super::signing::facts(zone),
         records: zone.content.as_ref().map_or(0, |it| it.record_count()),
         mistake: zone.mistake.clone(),
     }

@@ -91,7 +91,7 @@ impl TransferParts {
             secondaries.collect(),
             self.notifies.clone(),
         );
-        let (versions, begun) = (zones.served.versions(), begun.clone());
+        let (versions, begun) = (zones.transferred.versions(), begun.clone());
         let notify = async move {
             // Whoever is told asks at once.
             begun.cancelled().await;
@@ -103,7 +103,8 @@ impl TransferParts {
             clients: transfer.to.iter().map(client).collect(),
         });
         Some(Arc::new(Transfers {
-            zones: zones.served.clone(),
+            zones: zones.transferred.clone(),
+            always_whole: zones.always_whole.clone(),
             journals,
             rules: rules.collect(),
             places: Arc::clone(&self.places),

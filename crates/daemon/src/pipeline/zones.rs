@@ -10,6 +10,7 @@ mod made;
 mod metrics;
 mod names;
 mod numbers;
+mod signing;
 mod together;
 
 use std::any::Any;
@@ -34,6 +35,7 @@ use self::files::ZoneFiles;
 use self::metrics::Families;
 use self::names::Names;
 use self::numbers::AllNumbers;
+use self::signing::Signing;
 use crate::builder::BuilderHandle;
 use crate::readiness::Holder;
 use crate::zones_at_work::ZonesAtWork;
@@ -52,6 +54,8 @@ pub(crate) struct ZoneOrigins {
     builder: BuilderHandle,
     /// The serials that were given.
     numbers: AllNumbers,
+    /// For `dnssec`.
+    signing: Signing,
     /// What zones count.
     families: Families,
 }
@@ -94,9 +98,11 @@ enum Numbering {
 
 /// The zones of a server block.
 pub(super) struct BlockZones {
-    /// The zones, for whoever reads them.
-    pub(super) served: ServedZones,
-    /// The same for people.
+    /// The versions that secondaries get.
+    pub(super) transferred: ServedZones,
+    /// The zones within these are never sent as changes.
+    pub(super) always_whole: Vec<Name>,
+    /// The zones for people.
     pub(super) shown: ZonesAtWork,
     /// What answers queries from them.
     pub(super) stage: Arc<dyn Stage>,
@@ -123,6 +129,7 @@ impl ZoneOrigins {
             table,
             builder,
             numbers: AllNumbers::default(),
+            signing: Signing::new(metrics)?,
             families: Families::register(metrics)?,
         })
     }
@@ -165,8 +172,27 @@ impl ZoneOrigins {
         let keys = block.keys.iter().map(|key| format!("{:?}", key.value));
         let numbers = self.numbers.of(keys.collect(), !block.transfer.is_empty());
         let families = self.families.of_block(block)?;
+        signing::refuse_presigned(block, &given)?;
+        let signing = self
+            .signing
+            .start(block, &local, &served, families.server(), tasks, stop);
+        let (signers, signing, transferred) = match signing.await? {
+            Some(it) => (Some(it.signers), Some(it.stage), it.transferred),
+            None => (None, None, served.clone()),
+        };
+        // Members of a cluster give one serial to one content, but each has signatures of its own.
+        let signed = block.dnssec.as_ref().filter(|_| local.versions.is_some());
+        let always_whole = signed.map(|it| it.zones.clone()).unwrap_or_default();
         let around = (local.startup, local.versions);
-        let assembly = Assembly::new(given, names, around, numbers, served.clone(), families);
+        let assembly = Assembly::new(
+            given,
+            names,
+            around,
+            numbers,
+            served.clone(),
+            families,
+            signers,
+        );
         together::serve(
             assembly,
             asked::secondaries(block),
@@ -175,9 +201,10 @@ impl ZoneOrigins {
             stop,
         )
         .await;
-        let stage = Arc::new(ZoneStage::new(plugin, served.clone(), fallthrough));
+        let stage = Arc::new(ZoneStage::new(plugin, served, fallthrough).signing(signing));
         Ok(Some(BlockZones {
-            served,
+            transferred,
+            always_whole,
             shown,
             stage,
             notified,

@@ -50,6 +50,7 @@ fn an_opt_is_written_octet_by_octet() {
         ede: Some((Ede::PROHIBITED, "no")),
         tcp_keepalive: Some(300),
         nsid: None,
+        compact_ok: false,
     };
     let mut out = Vec::new();
 
@@ -396,6 +397,7 @@ fn the_text_of_an_extended_error_is_cut_between_characters() {
             ede: Some((Ede::NETWORK_ERROR, text)),
             tcp_keepalive: None,
             nsid: None,
+            compact_ok: false,
         };
         let mut out = Vec::new();
         let head = ResponseHead::new(Rcode::SERVFAIL);
@@ -430,6 +432,7 @@ fn the_text_of_an_extended_error_gives_way_to_the_limit() {
         ede: Some((Ede::NETWORK_ERROR, &text)),
         tcp_keepalive: None,
         nsid: None,
+        compact_ok: false,
     };
     let upstream = Message::parse([&octets[..2], b"\x81\x82", &octets[4..]].concat()).unwrap();
     let head = ResponseHead::new(Rcode::SERVFAIL);

@@ -115,6 +115,7 @@ fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &Plan) -> [Vec<Line>; 3] {
             .map(|(code, text)| (Ede(*code), text.as_str())),
         tcp_keepalive: plan.keepalive,
         nsid: None,
+        compact_ok: false,
     };
     let mut writer = ResponseWriter::new(out, query, plan.head, plan.limit, &edns);
     let answers = write_answers(&mut writer, query, plan);

@@ -97,7 +97,7 @@ impl Pending {
                     return with(&whole);
                 }
                 Err(pending) => match pending.awaited() {
-                    Some(startup) => startup.progress().await,
+                    Some(awaited) => awaited.progress().await,
                     None => {
                         let pending = self.led_to(pending, reply);
                         Box::pin(pending.finish(shared, None, out)).await;

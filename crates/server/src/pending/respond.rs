@@ -55,14 +55,14 @@ impl Pending {
         begun: Option<Box<Unfinished>>,
         out: &mut Vec<u8>,
     ) {
-        let Some(startup) = &self.awaited else {
+        let Some(mut awaited) = self.awaited() else {
             return self.ask(shared, begun, out).await;
         };
         loop {
-            startup.progress().await;
+            awaited.progress().await;
             match handle::again(shared, &self.block, &self.received(), out) {
                 Step::Respond | Step::Silent | Step::Transfer(_) => return,
-                Step::Resolve(pending) if pending.awaited.is_some() => {}
+                Step::Resolve(pending) if let Some(next) = pending.awaited() => awaited = next,
                 Step::Resolve(pending) => return pending.ask(shared, None, out).await,
             }
         }

@@ -75,7 +75,12 @@ impl Stages<'_> {
             Way::Alias => redirect(self.reverts, &onward.target),
             Way::Referral => None,
         };
-        let Some((other, alias)) = other.zip(onward.reply.records.last_mut()) else {
+        let alias = onward
+            .reply
+            .records
+            .iter_mut()
+            .rfind(|it| it.rtype == Rtype::CNAME);
+        let Some((other, alias)) = other.zip(alias) else {
             return onward;
         };
         alias.rdata = other.as_wire().to_vec();
@@ -135,7 +140,7 @@ impl Stages<'_> {
             }
             // The whole question begins anew once more is known.
             Err(pending) => Err(match pending.awaited() {
-                Some(startup) => self.pending("", Vec::new(), None).early(startup),
+                Some(awaited) => self.pending("", Vec::new(), None).early(awaited),
                 None => pending.led_by(
                     plugin,
                     Sent {

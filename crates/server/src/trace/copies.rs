@@ -239,6 +239,13 @@ impl Stage for Telling<dyn Stage> {
         let word = match &said {
             Said::Next => Word::Passes,
             Said::Reply(..) | Said::Late(..) | Said::Silent | Said::Failed(_) => Word::Decides,
+            // No client waits for this thread.
+            Said::Unsigned(job) => {
+                return match job.run() {
+                    Ok(()) => self.answer(request),
+                    Err(error) => Said::Failed(error.to_string()),
+                };
+            }
             Said::Denied(_) => Word::Denies,
             Said::Onward(onward) => Word::Leads(onward.target.clone()),
         };

@@ -32,7 +32,7 @@ fn ask(zone: &Zone, question: &str) -> String {
         dnssec_ok: is_signed,
         is_closer: &|name| *name == "served.example.org".parse().unwrap(),
     });
-    let Answer { reply, end } = answer.unwrap();
+    let Answer { reply, end, .. } = answer.unwrap();
     let mut said = reply.rcode.to_string();
     if reply.flags.has(Flags::AUTHORITATIVE) {
         said.push_str(" aa");
@@ -43,6 +43,7 @@ fn ask(zone: &Zone, question: &str) -> String {
         End::Denied { passes: false } => " denied".to_owned(),
         End::Referral { target } => format!(" below({target})"),
         End::Outside { target } => format!(" follow({target})"),
+        End::CompactDenial | End::InvalidType => panic!("no zone is signed here"),
         End::Loop | End::Absent(_) => " loop".to_owned(),
     });
     let mut records = reply.records;

@@ -114,6 +114,9 @@ pub enum Fault {
     /// There is no SOA.
     #[error("the zone {0} has no SOA record: write '@ SOA ns1 hostmaster 1 3600 600 604800 300'")]
     NoSoa(Name),
+    /// A file of a key cannot be used.
+    #[error("{0}")]
+    BadKey(String),
 }
 
 /// Something that is left out or changed, though the file is taken.

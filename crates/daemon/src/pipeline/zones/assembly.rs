@@ -8,6 +8,7 @@ use std::time::Duration;
 use portolan_cluster::{Versions, ZoneVersion};
 use portolan_proto::{Name, Rtype};
 use portolan_server::{ServedZones, Startup};
+use portolan_zone::dnssec::{Chained, Signer};
 use portolan_zone::{Absence, Merged, Zone, Zones};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -16,6 +17,7 @@ use tracing::warn;
 use super::metrics::{Families, ZoneGauges};
 use super::names::Names;
 use super::numbers::Numbers;
+use super::signing::Signers;
 use super::{Given, Numbering};
 
 /// The zones of a block.
@@ -38,6 +40,8 @@ pub(super) struct Assembly {
     served: ServedZones,
     /// Where their figures go.
     families: Families,
+    /// What signs them, if any is signed here.
+    signers: Option<Signers>,
     /// What queries see.
     now: Zones,
     /// When the next version may come.
@@ -52,6 +56,10 @@ struct Assembled {
     base: Arc<Zone>,
     /// The zone with them.
     merged: Merged,
+    /// What signs it, if it is signed here.
+    signer: Option<Arc<Signer>>,
+    /// The zone with keys and NSEC chain, as it was served last.
+    chained: Option<Chained>,
     /// Where its serials come from.
     numbering: Numbering,
     /// Whether it differs from its last version.
@@ -88,6 +96,7 @@ impl Assembly {
         numbers: Numbers,
         served: ServedZones,
         families: Families,
+        signers: Option<Signers>,
     ) -> Self {
         for given in &mut given {
             given.zones.mark_changed();
@@ -102,6 +111,7 @@ impl Assembly {
             versions,
             served,
             families,
+            signers,
             now: Zones::default(),
             next: None,
             hidden: BTreeSet::new(),
@@ -136,6 +146,11 @@ impl Assembly {
         self.versions.as_ref()
     }
 
+    /// What signs the zones.
+    pub(super) fn signers(&self) -> Option<&Signers> {
+        self.signers.as_ref()
+    }
+
     /// Another member has a version of a zone.
     pub(super) fn hear(&mut self, member: &Arc<str>, version: &ZoneVersion, now: Instant) {
         if self.numbers.hear(member, version, now)
@@ -160,6 +175,7 @@ impl Assembly {
     pub(super) fn update(&mut self, now: Now) -> Updated {
         let others = self.take_zones();
         let mut touched = self.take_names(&others);
+        touched.extend(self.take_keys(&others, now.seconds));
         touched.extend(others);
         let has_changed = self.zones.values().any(|zone| zone.has_changed);
         // A version without the names that were there before a restart would take them
@@ -177,9 +193,8 @@ impl Assembly {
         let mut replaced = Vec::new();
         if !touched.is_empty() {
             for apex in touched {
-                if let Some(zone) = self.zones.get(&apex) {
-                    self.now
-                        .insert(apex, Ok(Arc::new(zone.merged.zone().clone())));
+                if let Some(zone) = self.zones.get_mut(&apex) {
+                    self.now.insert(apex, Ok(Arc::new(zone.served().clone())));
                 }
             }
             let zones = Arc::new(self.now.clone());
@@ -262,6 +277,8 @@ impl Assembly {
         Assembled {
             base: Arc::clone(base),
             merged,
+            signer: None,
+            chained: self.zones.get(apex).and_then(|known| known.chained.clone()),
             numbering,
             has_changed: true,
             gauges: self.families.zone(apex),
@@ -304,6 +321,25 @@ impl Assembly {
         touched
     }
 
+    /// Gives signers to the zones that are others, or to all if keys or times have changed.
+    /// Gives the apexes of the zones that are signed differently now.
+    fn take_keys(&mut self, others: &BTreeSet<Name>, seconds: u32) -> Vec<Name> {
+        let mut touched = Vec::new();
+        let Some(signers) = &mut self.signers else {
+            return touched;
+        };
+        let has_changed = signers.take_change();
+        let zones = self.zones.iter_mut();
+        for (apex, zone) in zones.filter(|(apex, _)| has_changed || others.contains(*apex)) {
+            let signer = signers.of(&zone.base, seconds);
+            if signer != zone.signer {
+                (zone.signer, zone.has_changed) = (signer, true);
+                touched.push(apex.clone());
+            }
+        }
+        touched
+    }
+
     /// Gives the zones that have changed their next serials, and says which these are.
     fn number(&mut self, seconds: u32) -> Vec<Name> {
         let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
@@ -315,10 +351,17 @@ impl Assembly {
                 zone.base.soa().serial
             } else {
                 let (both, versions) = ((&*zone.base, zone.merged.zone()), self.versions.as_ref());
-                self.numbers.next(both, zone.numbering, seconds, versions)
+                self.numbers.next(
+                    both,
+                    zone.signer.as_deref(),
+                    zone.numbering,
+                    seconds,
+                    versions,
+                )
             };
             zone.merged = zone.merged.with_serial(serial);
-            zone.gauges.set(zone.merged.zone());
+            let served = zone.served().clone();
+            zone.gauges.set(&served);
             apex.clone()
         });
         numbered.collect()
@@ -328,9 +371,23 @@ impl Assembly {
 // === impl Assembled ===
 
 impl Assembled {
+    /// The zone as queries are to see it now.
+    fn served(&mut self) -> &Zone {
+        let (plain, before) = (self.merged.zone(), self.chained.take());
+        match &self.signer {
+            Some(signer) => self
+                .chained
+                .insert(Chained::new(plain, signer, before.as_ref()))
+                .zone(),
+            None => plain,
+        }
+    }
+
     /// Whether its serial is that of its origin, for it has no other names.
     fn has_own_serial(&self) -> bool {
-        self.numbering != Numbering::Clock && self.merged.zone().digest() == self.base.digest()
+        self.numbering != Numbering::Clock
+            && self.signer.is_none()
+            && self.merged.zone().digest() == self.base.digest()
     }
 }
 

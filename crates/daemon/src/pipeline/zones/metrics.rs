@@ -76,6 +76,11 @@ impl Families {
         })
     }
 
+    /// The first listener of the block.
+    pub(super) fn server(&self) -> &str {
+        &self.block[0]
+    }
+
     /// The figures of a zone.
     pub(super) fn zone(&self, apex: &Name) -> ZoneGauges {
         let [server, view] = self.block.clone();

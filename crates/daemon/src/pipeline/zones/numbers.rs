@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use portolan_cluster::{Versions, ZoneVersion};
 use portolan_proto::Name;
+use portolan_zone::dnssec::Signer;
 use portolan_zone::{Row, Serials, Zone, is_newer};
 use tokio::time::Instant;
 use tracing::warn;
@@ -52,11 +53,13 @@ impl Numbers {
     pub(super) fn next(
         &self,
         (base, merged): (&Zone, &Zone),
+        signer: Option<&Signer>,
         numbering: Numbering,
         seconds: u32,
         versions: Option<&Versions>,
     ) -> u32 {
-        let (apex, content, given) = (base.apex(), merged.digest(), base.soa().serial);
+        let (apex, given) = (base.apex(), base.soa().serial);
+        let content = merged.digest() ^ signer.map_or(0, Signer::digest);
         // To secondaries and members the serial of a file stands for the file alone. Where there
         // are none, it is that of the first version, whatever is merged in.
         let is_shared = self.is_transferred || versions.is_some();
@@ -77,6 +80,13 @@ impl Numbers {
         let is_given = numbering != Numbering::Clock && content == base.digest();
         let mut serial = match numbering {
             _ if is_given => serials.adopt(content, given),
+            // A secondary that is ahead after a restart would keep its copy until the signatures
+            // expire, and not each can be asked. So the serial rises with the clock.
+            Numbering::Origin | Numbering::Copied if is_shared && signer.is_some() => serials
+                .change(
+                    content,
+                    given.wrapping_add(seconds.saturating_sub(SIGNED_SINCE)),
+                ),
             Numbering::Origin | Numbering::Copied => serials.change(content, given),
             Numbering::Clock => serials.change(content, seconds),
         };
@@ -144,6 +154,9 @@ impl AllNumbers {
         }
     }
 }
+
+/// 2026-01-01: the seconds since then are added to the serial of a signed zone.
+const SIGNED_SINCE: u32 = 1_767_225_600;
 
 /// Members whose names are on their way have other contents for less than this.
 const LONG: Duration = Duration::from_mins(1);

@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use super::asked;
 use super::assembly::{Assembly, Now, Updated};
+use super::signing::Signers;
 use crate::builder::{BuilderHandle, Follower};
 
 /// The zones of a block at work.
@@ -42,6 +43,7 @@ pub(super) async fn serve(
         false => assembly.begin_asking(),
     };
     let (changes, versions) = (assembly.changes(), assembly.versions().cloned());
+    let key_changes = assembly.signers().map(Signers::changes);
     let (due, mut is_due) = watch::channel(None);
     let together = Arc::new(Together {
         assembly: Mutex::new(assembly),
@@ -51,13 +53,11 @@ pub(super) async fn serve(
     });
     let weak: Weak<Together> = Arc::downgrade(&together);
     builder.add_follower(weak).await;
-    for mut changes in changes {
-        let together = Arc::clone(&together);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
-            while changes.changed().await.is_ok() {
-                together.follow();
-            }
-        }));
+    for changes in changes {
+        together.follow_each(changes);
+    }
+    if let Some(changes) = key_changes {
+        together.follow_each(changes);
     }
     if let Some(versions) = versions {
         let (mut heard, together) = (versions.heard(), Arc::clone(&together));
@@ -99,6 +99,17 @@ pub(super) async fn serve(
 // === impl Together ===
 
 impl Together {
+    /// Brings the zones up to date after each of some changes.
+    fn follow_each<T: Send + Sync + 'static>(self: &Arc<Self>, mut changes: watch::Receiver<T>) {
+        let together = Arc::clone(self);
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
+                while changes.changed().await.is_ok() {
+                    together.follow();
+                }
+            }));
+    }
+
     /// Another member has a version of a zone.
     fn hear(&self, member: &Arc<str>, version: &ZoneVersion) {
         let mut assembly = self.lock();

@@ -1,0 +1,190 @@
+//! `dnssec`: zones that are signed here. Their keys are read by whoever signs.
+
+use std::path::PathBuf;
+
+use portolan_proto::Name;
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Sink;
+use crate::directive::ServerBlock;
+use crate::form::Form;
+use crate::form::Part;
+use crate::form::Property;
+use crate::position::Located;
+use crate::scope::Scope;
+use crate::stage::list;
+use crate::token::Directive;
+use crate::words::Words;
+
+/// How it is written.
+pub(crate) const FORM: Form = Form::new("dnssec [ZONES...]")
+    .arguments(&[Part::words("zones")])
+    .properties(&[
+        Property::choice("key file KEY..."),
+        Property::word("denial nsec|compact"),
+        Property::flag("cds"),
+        Property::word("cache_capacity CAPACITY"),
+    ]);
+
+/// Which zones are signed, and how.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dnssec {
+    /// The zones within these are signed. Default the block's.
+    pub zones: Vec<Name>,
+    /// The files of each key, without `.key` and `.private`; at least one.
+    pub keys: Vec<Located<PathBuf>>,
+    /// Whether denials are compact (RFC 9824). By default they come from the NSEC chain.
+    pub is_compact: bool,
+    /// Whether the zones have CDS and CDNSKEY records. Default no.
+    pub has_cds: bool,
+    /// How many signatures are kept beyond one for each record. Default 10000.
+    pub cache_capacity: u32,
+}
+
+// === impl Dnssec ===
+
+impl Dnssec {
+    /// Whether a zone is signed.
+    pub fn covers(&self, apex: &Name) -> bool {
+        self.zones.iter().any(|zone| apex.is_within(zone))
+    }
+}
+
+// === impl ServerBlock ===
+
+impl ServerBlock {
+    /// Whether the block serves a zone with this apex, or would if `auto` found its file.
+    pub fn may_have_zone(&self, apex: &Name) -> bool {
+        let mut found = self.auto.iter().flat_map(|auto| &auto.zones);
+        self.written_zones().any(|zone| zone == apex) || found.any(|zone| apex.is_within(zone))
+    }
+
+    /// The zones that `file`, `auto`, `secondary` and `zone` name.
+    fn written_zones(&self) -> impl Iterator<Item = &Name> {
+        let files = self.file.iter().map(|it| &it.zones);
+        let found = self.auto.iter().map(|it| &it.zones);
+        let copies = self.secondary.iter().map(|it| &it.zones);
+        let made = self.zone.iter().flat_map(|it| [&it.zones, &it.aliases]);
+        files.chain(found).chain(copies).chain(made).flatten()
+    }
+}
+
+/// What it does for queries.
+pub(crate) fn note(dnssec: &Dnssec) -> String {
+    format!("signs the zones within {}", list(&dnssec.zones))
+}
+
+/// Reads the occurrences of `dnssec`.
+pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Dnssec>> {
+    let directive = scope.once(written)?;
+    let words = &mut Words::arguments(scope.plugin, directive);
+    let tokens = words.rest();
+    let zones = scope.zones_or_own(words, tokens);
+    let mut dnssec = Dnssec {
+        zones: scope.sink.keep(zones).unwrap_or_default(),
+        keys: Vec::new(),
+        is_compact: false,
+        has_cds: false,
+        cache_capacity: 10_000,
+    };
+    let mut has_keys = false;
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "key" => {
+                has_keys = true;
+                read_keys(words, scope, &mut dnssec.keys)?;
+            }
+            "denial" => {
+                dnssec.is_compact = match words.expect()?.text.as_str() {
+                    "nsec" => false,
+                    "compact" => true,
+                    _ => return Err(words.error("write 'denial nsec' or 'denial compact'")),
+                };
+            }
+            "cds" => dnssec.has_cds = true,
+            "cache_capacity" => dnssec.cache_capacity = words.count("cache_capacity")?,
+            _ => return Err(words.unknown_property()),
+        }
+        Ok(())
+    });
+    if !has_keys {
+        let message = "no key: make one with 'dnssec-keygen -a 13 -f KSK ZONE', and write \
+                       'key file KEY' into the braces";
+        scope.error_at(&directive.name, message);
+    }
+    Some(Located::new(dnssec, &directive.name.position))
+}
+
+/// Reads `file KEY...`. A key may be named by either of its files, or by both.
+fn read_keys(
+    words: &mut Words<'_>,
+    scope: &Scope<'_>,
+    keys: &mut Vec<Located<PathBuf>>,
+) -> Result<(), ConfigError> {
+    if words.expect()?.text != "file" {
+        return Err(words.error("keys are read from files: write 'key file KEY'"));
+    }
+    for token in words.some()? {
+        let text = token.text.as_str();
+        let stem = text
+            .strip_suffix(".key")
+            .or_else(|| text.strip_suffix(".private"));
+        let path = scope.path(stem.unwrap_or(text));
+        if keys.iter().all(|key| key.value != path) {
+            keys.push(Located::new(path, &token.position));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses what would give answers that no validator believes.
+pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
+    let Some(dnssec) = &block.dnssec else {
+        return;
+    };
+    for zone in &dnssec.zones {
+        if !block.may_have_zone(zone) && !block.written_zones().any(|it| it.is_within(zone)) {
+            let message = format!(
+                "this block has no zone {zone} to sign: write 'zone' for the names known here, \
+                 'file' for a zone file, or 'secondary' in place of 'forward'"
+            );
+            sink.error(ConfigError::plugin("dnssec", &dnssec.position, message));
+        }
+    }
+    let files = block
+        .file
+        .iter()
+        .map(|it| (&it.zones, &it.fallthrough, &it.position));
+    let copies = block
+        .secondary
+        .iter()
+        .map(|it| (&it.zones, &it.fallthrough, &it.position));
+    for (zones, fallthrough, position) in files.chain(copies) {
+        let is_open = |zone: &&Name| {
+            let mut passed = fallthrough.iter().flat_map(|it| &it.zones);
+            dnssec.covers(zone) && passed.any(|it| it.is_within(zone) || zone.is_within(it))
+        };
+        if let Some(zone) = zones.iter().find(is_open) {
+            let message = format!(
+                "{zone} is signed, and what other stages answer is not: leave 'fallthrough' out"
+            );
+            sink.error(ConfigError::plugin("dnssec", position, message));
+        }
+    }
+    for template in &block.template {
+        let mut signed = block.written_zones().filter(|zone| dnssec.covers(zone));
+        let overlaps = |zone: &&Name| {
+            template
+                .zones
+                .iter()
+                .any(|it| it.is_within(zone) || zone.is_within(it))
+        };
+        if let Some(zone) = signed.find(overlaps) {
+            let message = format!(
+                "what 'template' answers within {zone} is not signed, and validators reject it: \
+                 put the records into the zone"
+            );
+            sink.warn(&template.position, message);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! `dnssec`.
+
+use crate::support::assert_refused;
+use crate::support::assert_warned;
+use crate::support::block;
+
+/// A block with directives and properties of `dnssec`; `;` ends a line.
+fn corefile(directives: &str, properties: &str) -> String {
+    format!("example.org {{;dnssec {{;{properties};}};{directives};}}").replace(';', "\n")
+}
+
+#[test]
+fn a_key_is_named_by_either_file_or_by_neither() {
+    let text = corefile(
+        "root /etc;file db",
+        "key file Ka.+013+1.key Ka.+013+1.private;key file /Kb",
+    );
+    let dnssec = block(&text).dnssec.unwrap();
+    let keys: Vec<_> = dnssec
+        .keys
+        .iter()
+        .map(|key| key.to_str().unwrap())
+        .collect();
+    assert_eq!(keys, ["/etc/Ka.+013+1", "/Kb"]);
+    assert_eq!(
+        (dnssec.is_compact, dnssec.has_cds, dnssec.cache_capacity),
+        (false, false, 10_000)
+    );
+}
+
+#[test]
+fn mistakes_have_a_place_and_a_remedy() {
+    for (directives, properties, place, remedy) in [
+        ("file db", "cds", ":2:1", "dnssec-keygen"),
+        ("file db", "key K", ":3:5", "key file KEY"),
+        (
+            "file db",
+            "key file K;denial nsec3",
+            ":4:8",
+            "denial compact",
+        ),
+        ("forward . 192.0.2.1", "key file K", ":2:1", "'secondary'"),
+        ("whoami", "key file K", ":2:1", "write 'zone'"),
+        (
+            "file db {;fallthrough;}",
+            "key file K",
+            ":5:1",
+            "leave 'fallthrough' out",
+        ),
+        (
+            "file db;sign db",
+            "key file K",
+            ":6:1",
+            "'dnssec' with the keys",
+        ),
+    ] {
+        assert_refused(&corefile(directives, properties), &[place, remedy]);
+    }
+}
+
+#[test]
+fn a_template_in_a_signed_zone_is_doubted() {
+    let text = corefile("file db;template IN AAAA {;rcode NOERROR;}", "key file K");
+    assert_warned(&text, &["is not signed"]);
+}

@@ -1,0 +1,73 @@
+//! What there is to say of zones that are signed here.
+
+use crate::Facts;
+use crate::Heard;
+use crate::Near;
+use crate::SigningFault;
+use crate::ZoneFacts;
+use crate::ZoneState;
+use crate::phrase::all;
+
+// === impl Facts ===
+
+impl Facts {
+    /// What `dnssec` does for the question.
+    pub fn signing_step(&self) -> String {
+        let Some(zone) = &self.zone else {
+            return "no zone answers, so nothing is signed".to_owned();
+        };
+        let apex = &zone.apex;
+        match &zone.signing {
+            None if zone.state == ZoneState::Signed => format!("zone {apex} was signed elsewhere"),
+            None => format!("does not sign zone {apex}"),
+            Some(signing) if signing.fault.is_some() => format!("cannot sign zone {apex}"),
+            Some(signing) => {
+                let keys: Vec<String> = signing
+                    .keys
+                    .iter()
+                    .map(|tag| format!("key {tag}"))
+                    .collect();
+                format!("signs zone {apex} with {}", all(&keys))
+            }
+        }
+    }
+
+    /// What differs for clients that ask for signatures, beyond getting them. The question that
+    /// is explained asks for none.
+    pub fn with_signatures(&self) -> Option<Near> {
+        let zone = self.zone.as_ref()?;
+        if let Some((text, remedy)) = zone.signing_fault() {
+            return Some(Near {
+                cause: "cannot_sign".to_owned(),
+                text,
+                remedy: Some(remedy),
+            });
+        }
+        let is_denied = matches!(&self.heard, Heard::Response { code, .. } if code == "NXDOMAIN");
+        (is_denied && zone.signing.as_ref()?.is_compact).then(|| Near {
+            cause: "compact_denial".to_owned(),
+            text: "Denials are compact: most resolvers get NOERROR without records.".to_owned(),
+            remedy: None,
+        })
+    }
+}
+
+// === impl ZoneFacts ===
+
+impl ZoneFacts {
+    /// Why it cannot be signed, and what to do.
+    pub(crate) fn signing_fault(&self) -> Option<(String, String)> {
+        let (why, remedy) = match self.signing.as_ref()?.fault? {
+            SigningFault::NoActiveKey => (
+                "no key is active",
+                "Give a key other times with dnssec-settime.",
+            ),
+            SigningFault::Clock => (
+                "the clock is earlier than the build of this program",
+                "Set the clock of this host.",
+            ),
+        };
+        let text = format!("Resolvers that ask for signatures get SERVFAIL, because {why}.");
+        Some((text, remedy.to_owned()))
+    }
+}

@@ -1,0 +1,29 @@
+//! How zones are signed, as people are told.
+
+use portolan_console::{SigningFacts, SigningFault};
+use portolan_proto::Rtype;
+use portolan_zone::dnssec::SignError;
+
+use crate::zones_at_work::ZoneAtWork;
+
+/// How a zone is signed, if it is signed here.
+pub(super) fn facts(zone: &ZoneAtWork) -> Option<SigningFacts> {
+    let signer = zone.content.as_ref().ok()?.signer()?;
+    let mut keys = signer.tags(Rtype::DNSKEY);
+    for tag in signer.tags(Rtype::SOA) {
+        if !keys.contains(&tag) {
+            keys.push(tag);
+        }
+    }
+    let fault = signer.error().and_then(|error| match error {
+        SignError::NoActiveKey => Some(SigningFault::NoActiveKey),
+        SignError::Clock => Some(SigningFault::Clock),
+        // It fails single signatures, not a zone.
+        SignError::Random => None,
+    });
+    Some(SigningFacts {
+        keys,
+        is_compact: signer.is_compact(),
+        fault,
+    })
+}

@@ -1,0 +1,12 @@
+//! The keys of `dnssec` directives, and what commands tell of them. The zones are signed in
+//! `pipeline::zones::signing`.
+
+mod check;
+mod clock;
+mod ds;
+mod keys;
+
+pub(crate) use self::check::{PRESIGNED, check};
+pub(crate) use self::clock::{earliest, now};
+pub(crate) use self::ds::ds;
+pub(crate) use self::keys::KeyFiles;

@@ -1,0 +1,62 @@
+//! What `portolan check` finds about signed zones.
+
+use std::sync::Arc;
+
+use portolan_config::ServerBlock;
+use portolan_files::zones::Finding;
+use portolan_zone::dnssec::entry_keys;
+use portolan_zone::{Zone, disk};
+
+use super::clock::now;
+use super::keys::{KeyError, KeyFiles, mistake_at};
+
+/// Why a zone with signatures or NSEC3 is not signed again, and what to do.
+pub(crate) const PRESIGNED: &str = "was signed elsewhere: serve it without its RRSIG and \
+                                    NSEC3PARAM records, or leave it out of 'dnssec'";
+
+/// Reads the keys and the signed zone files of a block, and tells what is wrong with them.
+pub(crate) fn check(block: &ServerBlock) -> Vec<Finding> {
+    let Some(dnssec) = &block.dnssec else {
+        return Vec::new();
+    };
+    let (mut keys, mut doubts, mut mistakes) = (Vec::new(), Vec::new(), Vec::new());
+    for stem in &dnssec.keys {
+        match KeyFiles::read(stem, dnssec) {
+            Ok(files) => {
+                keys.push(Arc::clone(&files.key));
+                doubts.extend(files.exposed().map(|path| {
+                    format!(
+                        "{} can be read by all users: run 'chmod 600' on it",
+                        path.display()
+                    )
+                }));
+            }
+            Err(KeyError::Unreadable(_, message)) => doubts.push(message),
+            Err(KeyError::Mistake(mistake)) => mistakes.push(mistake),
+        }
+    }
+    for zone in keys.iter().map(|key| key.owner()) {
+        if entry_keys(zone, &keys, now()).is_empty() {
+            doubts.push(format!(
+                "no key of {zone} is active: run 'dnssec-settime -A now -I none -D none' on one"
+            ));
+        }
+    }
+    for file in &block.file {
+        for apex in file.zones.iter().filter(|apex| dnssec.covers(apex)) {
+            // What else is wrong with the file is told by its own directive.
+            let source = disk::open(&file.path).ok();
+            let loaded =
+                source.and_then(|source| Zone::read(apex, source, &mut disk::include).ok());
+            if loaded.is_some_and(|loaded| loaded.zone.is_presigned()) {
+                mistakes.push(mistake_at(dnssec, format!("the zone {apex} {PRESIGNED}")));
+            }
+        }
+    }
+    let doubts = doubts.into_iter().map(Finding::Unreadable);
+    mistakes
+        .into_iter()
+        .map(Finding::Mistake)
+        .chain(doubts)
+        .collect()
+}

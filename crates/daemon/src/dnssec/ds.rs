@@ -1,0 +1,42 @@
+//! `portolan dnssec ds`: what the parent of a zone needs.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, ensure};
+use portolan_proto::Name;
+use portolan_zone::dnssec::entry_keys;
+
+use super::clock::now;
+use super::keys::KeyFiles;
+use crate::cli::Options;
+use crate::load::Origin;
+
+/// The DS records of the keys that sign the DNSKEY RRset of a zone now, one a line.
+pub(crate) fn ds(options: &Options, zone: &str) -> anyhow::Result<String> {
+    let apex = Name::from_ascii_or_idn(zone).with_context(|| format!("'{zone}' is no zone"))?;
+    let origin = Origin::find(options)?;
+    let config = origin.load(options.port)?.config;
+    let blocks = config
+        .blocks
+        .iter()
+        .filter(|block| block.may_have_zone(&apex));
+    let directives = blocks.filter_map(|block| block.dnssec.as_ref());
+    let mut lines = BTreeSet::new();
+    for dnssec in directives.filter(|dnssec| dnssec.covers(&apex)) {
+        let mut keys = Vec::new();
+        for stem in &dnssec.keys {
+            keys.push(KeyFiles::read(stem, dnssec)?.key);
+        }
+        let keys = entry_keys(&apex, &keys, now());
+        ensure!(
+            !keys.is_empty(),
+            "no key of {apex} is active: 'dnssec-settime -p all KEY' shows their times"
+        );
+        lines.extend(keys.iter().map(|key| key.ds_line(&apex)));
+    }
+    ensure!(
+        !lines.is_empty(),
+        "{origin} signs no zone {apex}: name the configuration that does with --conf"
+    );
+    Ok(Vec::from_iter(lines).join("\n"))
+}

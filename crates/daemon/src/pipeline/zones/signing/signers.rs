@@ -1,0 +1,79 @@
+//! Which signer each zone of a block has.
+
+use std::sync::Arc;
+
+use portolan_config::Dnssec;
+use portolan_zone::Zone;
+use portolan_zone::dnssec::{Policy, Signer, ZoneKey};
+use prometheus::IntCounterVec;
+use tokio::sync::watch;
+use tracing::error;
+
+use crate::dnssec::PRESIGNED;
+
+/// Makes the signers of a block's zones.
+pub(crate) struct Signers {
+    /// Which zones are signed.
+    dnssec: Dnssec,
+    /// How they are.
+    policy: Policy,
+    /// The keys, told anew whenever signers may differ.
+    keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
+    /// Counts signatures by zone.
+    made: IntCounterVec,
+}
+
+// === impl Signers ===
+
+impl Signers {
+    /// Those of a directive.
+    pub(super) fn new(
+        dnssec: Dnssec,
+        policy: Policy,
+        keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
+        made: IntCounterVec,
+    ) -> Self {
+        Self {
+            dnssec,
+            policy,
+            keys,
+            made,
+        }
+    }
+
+    /// Whether signers may differ since this was last asked.
+    pub(crate) fn take_change(&mut self) -> bool {
+        self.keys.borrow_and_update().has_changed()
+    }
+
+    /// Notices of such changes.
+    pub(crate) fn changes(&self) -> watch::Receiver<Vec<Arc<ZoneKey>>> {
+        self.keys.clone()
+    }
+
+    /// What signs a zone now; `None` if it is served as it is.
+    pub(crate) fn of(&self, zone: &Zone, now: u32) -> Option<Arc<Signer>> {
+        let apex = zone.apex();
+        if !self.dnssec.covers(apex) {
+            return None;
+        }
+        if zone.is_presigned() {
+            error!(zone = %apex, error = format!("the zone {PRESIGNED}"), "cannot sign");
+            return None;
+        }
+        let made = self.made.with_label_values(&[apex.to_string()]);
+        let count = Box::new(move |count: usize| made.inc_by(count as u64));
+        let signer = Signer::new(
+            apex,
+            zone.soa().expire,
+            &self.keys.borrow(),
+            self.policy.clone(),
+            count,
+            now,
+        );
+        if let Some(error) = signer.error() {
+            error!(zone = %apex, %error, "cannot sign");
+        }
+        Some(Arc::new(signer))
+    }
+}

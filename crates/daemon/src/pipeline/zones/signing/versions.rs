@@ -1,0 +1,91 @@
+//! Versions with all their signatures, for secondaries. Queries and changes of names never wait
+//! for them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use portolan_proto::Name;
+use portolan_server::ServedZones;
+use portolan_zone::dnssec::Signed;
+use portolan_zone::{Absence, Zones};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use super::lock;
+use super::metrics::{Expiries, Expiry};
+use crate::dnssec::now;
+
+/// The last signed versions of a block's zones. They outlast a reload, as serials do: one serial
+/// must not stand for two sets of signatures.
+pub(super) struct Versions {
+    /// The versions by apex.
+    last: Mutex<BTreeMap<Name, (Signed, Arc<Expiry>)>>,
+    /// Shows when their signatures expire.
+    expiries: Expiries,
+}
+
+// === impl Versions ===
+
+impl Versions {
+    /// There are none yet.
+    pub(super) fn new(expiries: Expiries) -> Self {
+        Self {
+            last: Mutex::default(),
+            expiries,
+        }
+    }
+
+    /// Hands each of `versions` on, signed where a zone is `within` those that are transferred.
+    pub(super) async fn follow(
+        self: Arc<Self>,
+        within: Arc<[Name]>,
+        make_room: impl Fn(&Zones),
+        mut versions: watch::Receiver<Arc<Zones>>,
+        transferred: ServedZones,
+        stop: CancellationToken,
+    ) {
+        let mut is_first = true;
+        while versions.changed().await.is_ok() {
+            let zones = Arc::clone(&versions.borrow_and_update());
+            if std::mem::take(&mut is_first) {
+                transferred.publish(Arc::new(withheld(&zones)));
+            }
+            make_room(&zones);
+            let (this, within, stop) = (Arc::clone(&self), Arc::clone(&within), stop.clone());
+            if let Ok(signed) = spawn_blocking(move || this.sign(&zones, &within, &stop)).await {
+                transferred.publish(Arc::new(signed));
+            }
+        }
+    }
+
+    /// The zones with their signatures. One that cannot be signed is withheld, so that
+    /// secondaries keep the copy that they have.
+    fn sign(&self, zones: &Zones, within: &[Name], stop: &CancellationToken) -> Zones {
+        let (mut last, mut all) = (lock(&self.last), withheld(zones));
+        last.retain(|apex, _| all.absence(apex).is_some());
+        for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
+            let apex = zone.apex();
+            let before = last.get(apex).map(|(signed, _)| signed);
+            if within.iter().any(|it| apex.is_within(it))
+                && let Some(signed) = Signed::new(zone, before, &|| !stop.is_cancelled(), now())
+            {
+                all.insert(apex.clone(), Ok(Arc::clone(signed.zone())));
+                let expiry = self.expiries.set(apex, signed.expiry());
+                last.insert(apex.clone(), (signed, expiry));
+            }
+        }
+        all
+    }
+}
+
+/// The zones, of which those that lack their signatures are not ready.
+fn withheld(zones: &Zones) -> Zones {
+    let mut all = zones.clone();
+    for (apex, zone) in zones.iter() {
+        if zone.is_ok_and(|zone| zone.signer().is_some()) {
+            all.insert(apex.clone(), Err(Absence::NotReady));
+        }
+    }
+    all
+}

@@ -1,0 +1,132 @@
+//! What is special about the answers of zones that are signed here.
+
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_proto::Rrset;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+
+use super::End;
+use super::Search;
+use super::Step;
+use crate::dnssec::nsec;
+use crate::dnssec::reply::Unsigned;
+use crate::dnssec::signer::Signer;
+use crate::key;
+use crate::key::Key;
+use crate::tree::Node;
+use crate::tree::Spot;
+
+// === impl Search ===
+
+impl Search<'_> {
+    /// Notes that an RRset of the response is to be signed, unless it is another zone's.
+    pub(super) fn want_signatures(
+        &mut self,
+        signer: &Arc<Signer>,
+        section: Section,
+        owner: &Name,
+        node: &Node,
+        set: RrsetRef<'_>,
+    ) {
+        if !nsec::is_signed(node, set.rtype()) {
+            return;
+        }
+        // RFC 9824 §3.3: with compact denials a name is signed as if it existed.
+        let is_expanded = node.key.is_wildcard() && !self.is_compact;
+        self.unsigned.push(Unsigned {
+            signer: Arc::clone(signer),
+            section,
+            owner: owner.clone(),
+            wildcard: is_expanded.then(|| node.key.to_name(self.zone.apex())),
+            rtype: set.rtype(),
+            ttl: set.ttl(),
+            is_replaced: false,
+        });
+    }
+
+    /// Answers the types that no RRset of a name stands for. Says whether it did.
+    pub(super) fn signed_node(&mut self, name: &Name, node: &Node) -> bool {
+        match (self.qtype, node.sets.first()) {
+            // RFC 8482 §4.1: a HINFO that is made up would contradict the NSEC.
+            (Rtype::ANY, Some(set)) if self.is_signed => {
+                self.add(Section::Answer, name, node, set.borrowed());
+            }
+            (Rtype::RRSIG, _) => {
+                // RFC 3225 §3: who asks for the type gets it without DO, too.
+                self.signer = self.zone.signer();
+                let start = self.unsigned.len();
+                for set in &node.sets {
+                    self.add(Section::Answer, name, node, set.borrowed());
+                }
+                for unsigned in self.unsigned.iter_mut().skip(start) {
+                    unsigned.is_replaced = true;
+                }
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Looks a name up where denials are compact (RFC 9824 §3). `None` if the answer is that of
+    /// any zone.
+    pub(super) fn compact(&mut self, name: &Name, key: &Key) -> Option<Step> {
+        if self.qtype == nsec::NXNAME {
+            self.reply.rcode = Rcode::FORMERR;
+            return Some(Step::Done(End::InvalidType));
+        }
+        let tree = self.zone.tree();
+        let spot = match tree.spot(key.octets()) {
+            Spot::Nowhere(encloser) => tree.spot(&key::wildcard(key.octets().get(..encloser)?)),
+            spot => spot,
+        };
+        let is_apex = key.octets().is_empty();
+        let may_show_nsec = matches!(self.qtype, Rtype::NSEC | Rtype::RRSIG | Rtype::ANY);
+        let types: &[Rtype] = match spot {
+            Spot::Node(node) if may_show_nsec => {
+                return Some(self.node(name.clone(), &self.compact_node(name, node), is_apex));
+            }
+            Spot::Node(node) => return Some(self.node(name.clone(), node, is_apex)),
+            _ if !self.has_proofs => return None,
+            Spot::Empty => &[],
+            Spot::Nowhere(_) => &[nsec::NXNAME],
+        };
+        let next = nsec::successor(name, self.zone.apex());
+        let ttl = tree.node(&[])?.set(Rtype::NSEC)?.ttl();
+        let node = Node {
+            key: key.clone(),
+            sets: vec![nsec::rrset(&next, types.to_vec(), ttl)],
+        };
+        if may_show_nsec {
+            // The NSEC lists itself and its signatures, so it cannot deny them.
+            return Some(self.node(name.clone(), &node, false));
+        }
+        self.add_denial(&node);
+        if types.is_empty() {
+            return Some(self.denied(Rcode::NOERROR, false));
+        }
+        self.denied(Rcode::NXDOMAIN, false);
+        Some(Step::Done(End::CompactDenial))
+    }
+
+    /// The records of `node` under a name, with an NSEC that tells of no other name.
+    pub(super) fn compact_node(&self, name: &Name, node: &Node) -> Node {
+        let apex = self.zone.apex();
+        // RFC 9824 §3.4: the names below a delegation are not this zone's.
+        let next = match nsec::is_delegation(node) {
+            true => nsec::after_descendants(name, apex),
+            false => nsec::successor(name, apex),
+        };
+        let replaced = |set: &Rrset| match set.rtype() {
+            Rtype::NSEC => nsec::rrset(&next, nsec::types(node), set.ttl()),
+            _ => set.clone(),
+        };
+        Node {
+            key: Key::of(name, apex).unwrap_or_else(|| node.key.clone()),
+            sets: node.sets.iter().map(replaced).collect(),
+        }
+    }
+}

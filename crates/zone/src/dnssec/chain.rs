@@ -1,0 +1,192 @@
+//! A zone with its keys and its NSEC chain, kept up to date name by name.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_proto::Rrset;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+
+use super::nsec;
+use super::signer::Signer;
+use crate::Zone;
+use crate::fields;
+use crate::key::Key;
+use crate::tree::Change;
+use crate::tree::Node;
+use crate::zone::is_cut;
+
+/// A zone with all that DNSSEC adds to it but the signatures.
+#[derive(Clone, Debug)]
+pub struct Chained {
+    /// The zone without.
+    plain: Zone,
+    /// The zone with.
+    zone: Zone,
+    /// The TTL of its NSEC records.
+    ttl: u32,
+}
+
+// === impl Chained ===
+
+impl Chained {
+    /// Adds keys and chain to a zone. Of the zone as it was `before` all is kept that still holds.
+    pub fn new(plain: &Zone, signer: &Arc<Signer>, before: Option<&Self>) -> Self {
+        // RFC 9077 §3.1
+        let soa_ttl = plain
+            .rrset(plain.apex(), Rtype::SOA)
+            .map_or(0, RrsetRef::ttl);
+        let ttl = soa_ttl
+            .min(plain.soa().minimum)
+            .min(signer.policy.max_negative_ttl);
+        let link = |key: Key| {
+            let node = plain.tree().node(key.octets());
+            (key, node.and_then(|node| linked(plain, node, signer, ttl)))
+        };
+        let before = before.filter(|before| before.ttl == ttl);
+        let touched = before.and_then(|before| before.touched(plain, signer));
+        let (start, changes): (_, Vec<Change>) = match before.zip(touched) {
+            Some((before, keys)) => (&before.zone, keys.into_iter().map(link).collect()),
+            None => (
+                plain,
+                plain
+                    .tree()
+                    .nodes()
+                    .map(|node| link(node.key.clone()))
+                    .collect(),
+            ),
+        };
+        let zone = start.with(&changes).with_signer(Some(Arc::clone(signer)));
+        Self {
+            plain: plain.clone(),
+            zone,
+            ttl,
+        }
+    }
+
+    /// The zone that answers.
+    pub fn zone(&self) -> &Zone {
+        &self.zone
+    }
+
+    /// The names whose records or next names are others now. `None` if a zone cut came or went,
+    /// which changes all names below it.
+    fn touched(&self, plain: &Zone, signer: &Arc<Signer>) -> Option<BTreeSet<Key>> {
+        let mut keys = BTreeSet::new();
+        if self.zone.signer() != Some(signer) {
+            keys.insert(plain.tree().node(&[])?.key.clone());
+        }
+        let flow = self.plain.tree().compare(plain.tree(), |was, is| {
+            let is_alike = was.is_some_and(is_cut) == is.is_some_and(is_cut);
+            let Some(Node { key, .. }) = was.or(is).filter(|_| is_alike) else {
+                return ControlFlow::Break(());
+            };
+            if was.is_some() != is.is_some()
+                && let Some(last) = plain.tree().before(key.octets()).next()
+            {
+                keys.insert(cut_above(plain, &last.key).unwrap_or(last).key.clone());
+            }
+            keys.insert(key.clone());
+            ControlFlow::Continue(())
+        });
+        flow.is_continue().then_some(keys)
+    }
+}
+
+/// A name with its NSEC, and the apex with the keys as well.
+fn linked(zone: &Zone, node: &Node, signer: &Signer, ttl: u32) -> Option<Arc<Node>> {
+    let mut node = node.clone();
+    // What another signer has left behind would contradict the chain.
+    node.sets
+        .retain(|set| !matches!(set.rtype(), Rtype::RRSIG | Rtype::NSEC | Rtype::NSEC3));
+    for set in &mut node.sets {
+        if matches!(set.rtype(), Rtype::SVCB | Rtype::HTTPS | LP) {
+            *set = with_lowercase_names(set.borrowed());
+        }
+    }
+    if node.key.octets().is_empty() {
+        add_keys(&mut node, signer);
+        if let Some(soa) = node
+            .set(Rtype::SOA)
+            .and_then(|soa| capped(soa, signer.policy.max_negative_ttl))
+        {
+            put(&mut node, soa);
+        }
+    }
+    if cut_above(zone, &node.key).is_none() {
+        let set = nsec::rrset(&next_name(zone, &node), nsec::types(&node), ttl);
+        put(&mut node, set);
+    }
+    (!node.sets.is_empty()).then(|| Arc::new(node))
+}
+
+/// Adds the keys to the apex. Those of the zone's file stay: they may be another signer's
+/// (RFC 8901).
+fn add_keys(apex: &mut Node, signer: &Signer) {
+    for set in signer.apex_sets.iter().map(Rrset::borrowed) {
+        let mut octets = set.as_wire().to_vec();
+        let written = apex.set(set.rtype()).into_iter().flat_map(RrsetRef::rdata);
+        for rdata in written.filter(|rdata| set.rdata().all(|own| own != *rdata)) {
+            Rrset::write_record(&mut octets, set.rtype(), set.ttl(), rdata);
+        }
+        put(apex, RrsetRef::from_wire(&octets).to_rrset());
+    }
+}
+
+/// An RRset with the names in its data in lower case. The signatures of newer types cover the
+/// case, which NSD does not keep as a secondary.
+fn with_lowercase_names(set: RrsetRef<'_>) -> Rrset {
+    let (rtype, mut octets) = (set.rtype(), Vec::new());
+    for rdata in set.rdata() {
+        Rrset::write_record(
+            &mut octets,
+            rtype,
+            set.ttl(),
+            &fields::canonical(rtype, rdata),
+        );
+    }
+    RrsetRef::from_wire(&octets).to_rrset()
+}
+
+/// A SOA whose MINIMUM is `most` or less.
+fn capped(soa: RrsetRef<'_>, most: u32) -> Option<Rrset> {
+    let (rest, minimum) = soa.as_wire().split_last_chunk()?;
+    let minimum = u32::from_be_bytes(*minimum).min(most);
+    Some(RrsetRef::from_wire(&[rest, &minimum.to_be_bytes()].concat()).to_rrset())
+}
+
+/// Gives a name an RRset, in the place of what it has of that type.
+pub(super) fn put(node: &mut Node, set: Rrset) {
+    node.sets.retain(|it| it.rtype() != set.rtype());
+    let at = node.sets.partition_point(|it| it.rtype() < set.rtype());
+    node.sets.reserve_exact(1);
+    node.sets.insert(at, set);
+}
+
+/// The highest delegation or DNAME above a name: it takes the name out of the chain.
+fn cut_above<'z>(zone: &'z Zone, key: &Key) -> Option<&'z Node> {
+    let path = std::iter::once(&[][..]).chain(key.path());
+    let above = path.take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
+    above
+        .filter_map(|above| zone.tree().node(above))
+        .find(|node| is_cut(node))
+}
+
+/// The name that follows one of the chain.
+fn next_name(zone: &Zone, node: &Node) -> Name {
+    let from = match (node.key.octets(), is_cut(node)) {
+        (key, false) => [key, &[0]].concat(),
+        // The keys of all names below begin with this one, which ends with a zero.
+        ([labels @ .., _], true) => [labels, &[1]].concat(),
+        ([], true) => return zone.apex().clone(),
+    };
+    match zone.tree().some_from(&from).first() {
+        Some(next) => next.node.key.to_name(zone.apex()),
+        None => zone.apex().clone(),
+    }
+}
+
+/// LP (RFC 6742), which has a name in its data.
+const LP: Rtype = Rtype(107);

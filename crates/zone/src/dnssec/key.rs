@@ -1,0 +1,116 @@
+//! A key that signs zones.
+
+use std::fmt;
+
+use portolan_proto::Name;
+use ring::digest::SHA256;
+use ring::digest::digest;
+use ring::rand::SystemRandom;
+use ring::signature::EcdsaKeyPair;
+use ring::signature::Ed25519KeyPair;
+use ring::signature::RsaEncoding;
+use ring::signature::RsaKeyPair;
+
+use super::timing::Timing;
+
+/// A key with its private part and its times.
+pub struct ZoneKey {
+    /// The zone that it was made for.
+    pub(super) owner: Name,
+    /// The data of its DNSKEY record.
+    pub(super) dnskey: Box<[u8]>,
+    /// The TTL of that record.
+    pub(super) ttl: u32,
+    /// The number of its algorithm.
+    pub(super) algorithm: u8,
+    /// Whether it has the SEP flag of a key-signing key (RFC 4034 §2.1.1).
+    pub(super) is_entry_point: bool,
+    /// Its times.
+    pub(super) timing: Timing,
+    /// What signs.
+    pub(super) pair: Pair,
+}
+
+/// Both parts of a key.
+pub(super) enum Pair {
+    /// Algorithms 13 and 14 (RFC 6605).
+    Ecdsa(EcdsaKeyPair),
+    /// Algorithm 15 (RFC 8080).
+    Ed25519(Ed25519KeyPair),
+    /// Algorithms 8 and 10 (RFC 5702).
+    Rsa(RsaKeyPair, &'static dyn RsaEncoding),
+}
+
+// === impl ZoneKey ===
+
+impl ZoneKey {
+    /// The zone that it was made for.
+    pub fn owner(&self) -> &Name {
+        &self.owner
+    }
+
+    /// Its key tag (RFC 4034 appendix B).
+    pub fn tag(&self) -> u16 {
+        let octets = self.dnskey.iter().zip([8, 0].into_iter().cycle());
+        let sum: u32 = octets
+            .map(|(octet, shift)| u32::from(*octet) << shift)
+            .sum();
+        let [_, _, high, low] = (sum + (sum >> 16)).to_be_bytes();
+        u16::from_be_bytes([high, low])
+    }
+
+    /// How many of its times have come: what it does changes only with this number.
+    pub fn times_passed(&self, now: u32) -> usize {
+        self.timing.passed(now)
+    }
+
+    /// Its DS record for a zone, as a line of the parent's zone file.
+    pub fn ds_line(&self, apex: &Name) -> String {
+        let ds = self.ds(apex);
+        let digest: String = ds
+            .iter()
+            .skip(4)
+            .map(|octet| format!("{octet:02X}"))
+            .collect();
+        format!(
+            "{apex} IN DS {} {} {DS_SHA256} {digest}",
+            self.tag(),
+            self.algorithm
+        )
+    }
+
+    /// The data of its DS record for a zone (RFC 4034 §5.1).
+    pub(super) fn ds(&self, apex: &Name) -> Vec<u8> {
+        let digest = digest(&SHA256, &[apex.as_wire(), &self.dnskey].concat());
+        [
+            &self.tag().to_be_bytes(),
+            &[self.algorithm, DS_SHA256],
+            digest.as_ref(),
+        ]
+        .concat()
+    }
+
+    /// The signature of some octets; `None` if the system has no random numbers, or the parts
+    /// of an RSA key do not fit.
+    pub(super) fn sign(&self, octets: &[u8]) -> Option<Vec<u8>> {
+        let random = SystemRandom::new();
+        match &self.pair {
+            Pair::Ecdsa(pair) => Some(pair.sign(&random, octets).ok()?.as_ref().to_vec()),
+            Pair::Ed25519(pair) => Some(pair.sign(octets).as_ref().to_vec()),
+            Pair::Rsa(pair, padding) => {
+                let mut signature = vec![0; pair.public().modulus_len()];
+                pair.sign(*padding, &random, octets, &mut signature).ok()?;
+                Some(signature)
+            }
+        }
+    }
+}
+
+impl fmt::Debug for ZoneKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "K{}+{:03}+{:05}", self.owner, self.algorithm, self.tag())
+    }
+}
+
+/// The digest type of SHA-256 (RFC 4509).
+const DS_SHA256: u8 = 2;

@@ -1,0 +1,235 @@
+//! The two files of a key, as `dnssec-keygen` and `ldns-keygen` write them. No message repeats
+//! a value of the private one.
+
+use std::sync::Arc;
+
+use domain::utils::base64;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use ring::rand::SystemRandom;
+use ring::rsa;
+use ring::signature;
+use ring::signature::EcdsaKeyPair;
+use ring::signature::Ed25519KeyPair;
+
+use super::key::Pair;
+use super::key::ZoneKey;
+use super::timing::Span;
+use super::timing::Timing;
+use crate::master;
+use crate::master::Fault;
+use crate::master::Mistake;
+use crate::master::Source;
+
+/// A `.private` file: lines of the form `Name: value`.
+struct Private {
+    /// Its path.
+    name: Arc<str>,
+    /// Its text.
+    text: String,
+}
+
+/// Line and column.
+type Place = (u32, usize);
+
+// === impl ZoneKey ===
+
+impl ZoneKey {
+    /// Reads a key from its `.key` and `.private` files.
+    ///
+    /// # Errors
+    ///
+    /// The first mistake in either, or why such a key does not sign here.
+    pub fn read(public: Source, private: Source) -> Result<Self, Mistake> {
+        let file = Arc::clone(&public.name);
+        let no_include = &mut |_: &str, _: &str| Err("a key stands in one file".to_owned());
+        let records = master::read(&Name::root(), public, no_include)?.records;
+        let place = records.last().map(|record| (record.place.1, 1));
+        let wrong = |message: &str| mistake(&file, place, message);
+        let [record] = &records[..] else {
+            return Err(wrong(ONE_RECORD));
+        };
+        let (Rtype::DNSKEY, &[1, low @ (0 | 1), 3, algorithm, ref public @ ..]) =
+            (record.rtype, &*record.rdata)
+        else {
+            return Err(wrong(ONE_RECORD));
+        };
+        let private = Private {
+            name: private.name,
+            text: String::from_utf8_lossy(&portolan_text::decode(private.octets)).into_owned(),
+        };
+        let pair = match algorithm {
+            8 | 10 => {
+                let public = rsa_parts(public).ok_or_else(|| wrong(RSA_SIZES))?;
+                private.rsa(algorithm, public)?
+            }
+            13..=15 => private.elliptic(algorithm, public)?,
+            _ => {
+                return Err(wrong(&format!(
+                    "algorithm {algorithm} is none of 8, 10, 13, 14 and 15: make a key with \
+                     'dnssec-keygen -a 13'"
+                )));
+            }
+        };
+        let timing = private.timing()?;
+        let key = pair.map(|pair| Self {
+            owner: record.owner.clone(),
+            dnskey: record.rdata.clone(),
+            ttl: if record.ttl == 0 { TTL } else { record.ttl },
+            algorithm,
+            is_entry_point: low == 1,
+            timing,
+            pair,
+        });
+        // Some parts of an RSA key are checked only when it signs.
+        key.filter(|key| key.sign(&[]).is_some()).ok_or_else(|| {
+            let field = private
+                .field("PrivateKey")
+                .or_else(|| private.field("Modulus"));
+            let message = format!("this is not the private key of {file}: restore both files");
+            mistake(&private.name, field.map(|(_, place)| place), &message)
+        })
+    }
+}
+
+// === impl Private ===
+
+impl Private {
+    /// The key on a curve; `None` if its parts do not belong together.
+    fn elliptic(&self, algorithm: u8, public: &[u8]) -> Result<Option<Pair>, Mistake> {
+        let mut secret = self.octets("PrivateKey")?;
+        let (curve, length) = match algorithm {
+            13 => (&signature::ECDSA_P256_SHA256_FIXED_SIGNING, 32),
+            14 => (&signature::ECDSA_P384_SHA384_FIXED_SIGNING, 48),
+            _ => {
+                let pair = Ed25519KeyPair::from_seed_and_public_key(&secret, public);
+                return Ok(pair.ok().map(Pair::Ed25519));
+            }
+        };
+        // Tools leave out the zeros that a number begins with.
+        while secret.len() < length {
+            secret.insert(0, 0);
+        }
+        // RFC 6605 §4: the point lacks the octet that says that it is uncompressed.
+        let point = [&[4], public].concat();
+        let pair = EcdsaKeyPair::from_private_key_and_public_key(
+            curve,
+            &secret,
+            &point,
+            &SystemRandom::new(),
+        );
+        Ok(pair.ok().map(Pair::Ecdsa))
+    }
+
+    /// The RSA key; `None` if its parts do not belong together.
+    fn rsa(
+        &self,
+        algorithm: u8,
+        public_key: rsa::PublicKeyComponents<&[u8]>,
+    ) -> Result<Option<Pair>, Mistake> {
+        let pair = rsa::KeyPair::from_components(&rsa::KeyPairComponents {
+            public_key,
+            d: self.octets("PrivateExponent")?,
+            p: self.octets("Prime1")?,
+            q: self.octets("Prime2")?,
+            dP: self.octets("Exponent1")?,
+            dQ: self.octets("Exponent2")?,
+            qInv: self.octets("Coefficient")?,
+        });
+        let padding = match algorithm {
+            8 => &signature::RSA_PKCS1_SHA256,
+            _ => &signature::RSA_PKCS1_SHA512,
+        };
+        Ok(pair.ok().map(|pair| Pair::Rsa(pair, padding)))
+    }
+
+    /// The times.
+    fn timing(&self) -> Result<Timing, Mistake> {
+        if let Some((_, place)) = self.field("Revoke") {
+            let message = "keys are not revoked here: run 'dnssec-settime -R none'";
+            return Err(mistake(&self.name, Some(place), message));
+        }
+        let mut timing = Timing {
+            published: self.span("Publish", "Delete")?,
+            active: self.span("Activate", "Inactive")?,
+            synced: self.span("SyncPublish", "SyncDelete")?,
+        };
+        // The tools that write no `Created` know no times: their keys always sign.
+        if self.field("Created").is_none() && timing.published.from.is_none() {
+            timing.active.from.get_or_insert(0);
+        }
+        // Resolvers have to know a key before it signs.
+        if timing.active.from.is_some() {
+            timing.published.from.get_or_insert(0);
+        }
+        timing.synced.from.get_or_insert(0);
+        Ok(timing)
+    }
+
+    /// The times of two lines.
+    fn span(&self, from: &str, until: &str) -> Result<Span, Mistake> {
+        let time = |name| {
+            let time = self.field(name).map(|(value, place)| {
+                let time = master::time::date(value).filter(|_| value.len() == 14);
+                let message = "expected a time as YYYYMMDDHHMMSS: set it with dnssec-settime";
+                time.ok_or_else(|| mistake(&self.name, Some(place), message))
+            });
+            time.transpose()
+        };
+        Ok(Span {
+            from: time(from)?,
+            until: time(until)?,
+        })
+    }
+
+    /// The octets that a line has in base 64.
+    fn octets(&self, name: &str) -> Result<Vec<u8>, Mistake> {
+        let field = self.field(name);
+        let octets = field.and_then(|(value, _)| base64::decode(value).ok());
+        octets.ok_or_else(|| {
+            let message = format!("expected a line '{name}: BASE64', as dnssec-keygen writes it");
+            mistake(&self.name, field.map(|(_, place)| place), &message)
+        })
+    }
+
+    /// The value of a line, and where it stands.
+    fn field(&self, name: &str) -> Option<(&str, Place)> {
+        (1..).zip(self.text.lines()).find_map(|(number, line)| {
+            let (found, rest) = line.split_once(':')?;
+            let column = line.chars().count() - rest.trim_start().chars().count() + 1;
+            let value = rest.split([';', '#']).next()?.trim();
+            found
+                .trim()
+                .eq_ignore_ascii_case(name)
+                .then_some((value, (number, column)))
+        })
+    }
+}
+
+/// Exponent and modulus of a public key (RFC 3110 §2), if they are of a size that signs here.
+fn rsa_parts(public: &[u8]) -> Option<rsa::PublicKeyComponents<&[u8]>> {
+    let (length, rest) = public.split_first()?;
+    let (e, n) = rest.split_at_checked(usize::from(*length))?;
+    let is_supported = e.len() >= 3 && matches!(n.len() * 8, 2048 | 3072 | 4096);
+    is_supported.then_some(rsa::PublicKeyComponents { n, e })
+}
+
+/// A mistake in a file of a key.
+fn mistake(file: &Arc<str>, place: Option<Place>, message: &str) -> Mistake {
+    Mistake {
+        file: Arc::clone(file),
+        place,
+        fault: Fault::BadKey(message.to_owned()),
+    }
+}
+
+/// What a `.key` file has to have.
+const ONE_RECORD: &str =
+    "expected one DNSKEY record with flags 256 or 257, as dnssec-keygen writes it";
+
+/// What an RSA key has to be like.
+const RSA_SIZES: &str = "an RSA key needs 2048, 3072 or 4096 bits and an exponent of 65537 or \
+                         more: make a key with 'dnssec-keygen -a 13'";
+
+/// The TTL of a key whose file has none.
+const TTL: u32 = 3_600;

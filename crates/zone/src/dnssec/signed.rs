@@ -1,0 +1,112 @@
+//! A version of a zone with all its signatures, as secondaries get it.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use portolan_proto::Rrset;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+
+use super::canonical::Canonical;
+use super::chain::put;
+use super::nsec;
+use crate::Zone;
+use crate::tree::Node;
+
+/// A version with all its signatures.
+#[derive(Clone, Debug)]
+pub struct Signed {
+    /// The version without them.
+    chained: Arc<Zone>,
+    /// The version with them.
+    zone: Arc<Zone>,
+    /// No signature expires before this.
+    expiry: u32,
+}
+
+// === impl Signed ===
+
+impl Signed {
+    /// Signs a version that has a signer. While that stays the same, the names that did not
+    /// change keep the signatures that they had `before`. `None` if it cannot sign, or if the
+    /// version is wanted no more.
+    pub fn new(
+        chained: &Arc<Zone>,
+        before: Option<&Self>,
+        is_wanted: &dyn Fn() -> bool,
+        now: u32,
+    ) -> Option<Self> {
+        let signer = chained.signer()?;
+        let before = before.filter(|before| before.chained.signer() == Some(signer));
+        let mut names = Vec::new();
+        if let Some(before) = before {
+            let _: ControlFlow<()> = before.chained.tree().compare(chained.tree(), |was, is| {
+                names.extend(was.or(is).map(|node| (&node.key, is)));
+                ControlFlow::Continue(())
+            });
+            if names.is_empty() {
+                return Some(Self {
+                    chained: Arc::clone(chained),
+                    ..before.clone()
+                });
+            }
+        } else {
+            names.extend(
+                chained
+                    .tree()
+                    .nodes()
+                    .map(|node| (&node.key, Some(&**node))),
+            );
+        }
+        let mut expiry = before.map_or(u32::MAX, |before| before.expiry);
+        let mut changes = Vec::with_capacity(names.len());
+        for (key, node) in names {
+            let node = match node {
+                _ if !is_wanted() => return None,
+                Some(node) => Some(signed(chained, node, &mut expiry, now)?),
+                None => None,
+            };
+            changes.push((key.clone(), node));
+        }
+        let zone = before.map_or(chained, |before| &before.zone).with(&changes);
+        Some(Self {
+            chained: Arc::clone(chained),
+            zone: Arc::new(zone.with_signer(None)),
+            expiry,
+        })
+    }
+
+    /// The zone with its signatures.
+    pub fn zone(&self) -> &Arc<Zone> {
+        &self.zone
+    }
+
+    /// No signature expires before this.
+    pub fn expiry(&self) -> u32 {
+        self.expiry
+    }
+}
+
+/// A name with its signatures. Lowers `expiry` to the first of theirs.
+fn signed(zone: &Zone, node: &Node, expiry: &mut u32, now: u32) -> Option<Arc<Node>> {
+    let (signer, owner) = (zone.signer()?, node.key.to_name(zone.apex()));
+    let (mut canonical, mut octets) = (Canonical::new(), Vec::new());
+    for set in node
+        .sets
+        .iter()
+        .filter(|set| nsec::is_signed(node, set.rtype()))
+    {
+        let (rtype, ttl, mut rdata) = (set.rtype(), set.ttl(), set.borrowed().rdata());
+        canonical.fill(signer.identity(rtype), &owner, rtype, ttl, &mut rdata);
+        let signatures = signer.sign(&canonical, now).ok()?;
+        *expiry = signatures.expiry.min(*expiry);
+        for rdata in &signatures.rdata {
+            Rrset::write_record(&mut octets, Rtype::RRSIG, ttl, rdata);
+        }
+    }
+    let mut node = node.clone();
+    if !octets.is_empty() {
+        put(&mut node, RrsetRef::from_wire(&octets).to_rrset());
+    }
+    Some(Arc::new(node))
+}

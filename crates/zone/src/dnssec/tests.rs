@@ -1,0 +1,308 @@
+//! What no other program can be made to show: any sequence of changes, months, odd files.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering;
+
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use proptest::prelude::*;
+
+use super::*;
+use crate::Answer;
+use crate::Mistake;
+use crate::Question;
+use crate::Source;
+use crate::Zone;
+
+#[test]
+fn a_key_is_read_however_it_was_saved() {
+    // As dnssec-dsfromkey prints it.
+    let ds = "example.org. IN DS 45947 15 2 5D890588E3802658162F9489FCC5DBC8C411263D64B5A792F1F31BA8F292F966";
+    for (from, to) in [
+        ("\n", "\n"),
+        ("\n", "\r\n"),
+        ("\n", " \n\n"),
+        (" ", "\t"),
+        ("\n", " ; mine\n"),
+    ] {
+        let key = read(&PUBLIC.replace(from, to), &PRIVATE.replace(from, to)).unwrap();
+        assert_eq!(key.ds_line(&name("example.org")), ds);
+    }
+}
+
+#[test]
+fn mistakes_in_a_key_have_a_place_and_do_not_show_the_secret() {
+    for (from, to, expected) in [
+        ("257 3", "385 3", "K.key:1:1: expected one DNSKEY"),
+        ("3 15", "3 16", "K.key:1:1: algorithm 16"),
+        (
+            "3T46",
+            "4T46",
+            "K.private:3:13: this is not the private key",
+        ),
+        ("3T46", "?T46", "K.private:3:13: expected a line"),
+        ("PrivateKey", "Key", "K.private: expected a line"),
+        (
+            "v1.3",
+            "v1.3\nDelete: 20270101",
+            "K.private:2:9: expected a time",
+        ),
+        (
+            "v1.3",
+            "v1.3\nRevoke: 20270101000000",
+            "K.private:2:9: keys are not revoked",
+        ),
+    ] {
+        let told = read(&PUBLIC.replace(from, to), &PRIVATE.replace(from, to))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            told.starts_with(expected) && !told.contains("FA56"),
+            "{told}"
+        );
+    }
+}
+
+#[test]
+fn the_times_of_a_key_say_what_it_does() {
+    for (times, expected) in [
+        ("", (true, true)),
+        ("Created<", (false, false)),
+        ("Publish<", (true, false)),
+        ("Publish>Activate>", (false, false)),
+        ("Activate>", (true, false)),
+        ("Publish>Activate<", (true, true)),
+        ("Activate<Inactive<Delete>", (true, false)),
+        ("Activate<Delete<", (false, false)),
+    ] {
+        let lines = times
+            .replace('<', ": 20200101000000\n")
+            .replace('>', ": 20400101000000\n");
+        let timing = read(PUBLIC, &format!("{PRIVATE}{lines}")).unwrap().timing;
+        assert_eq!(
+            (timing.is_published(NOW), timing.is_active(NOW)),
+            expected,
+            "{times}"
+        );
+    }
+}
+
+#[test]
+fn the_successor_of_a_long_name_skips_none() {
+    // It leaves room for a label of three octets.
+    let apex = name(&format!("{0}.{0}.{0}.{1}", "x".repeat(63), "x".repeat(57)));
+    let below = |labels: &[u8]| Name::from_wire(&[labels, apex.as_wire()].concat()).unwrap();
+    for (labels, next) in [
+        (&b"\x01a"[..], &b"\x01\0\x01a"[..]),
+        (b"\x02ab", b"\x03ab\0"),
+        (b"\x03abc", b"\x03abd"),
+        (b"\x03ab@", b"\x03ab["),
+        (b"\x03a\xff\xff", b"\x01b"),
+        (b"\x01\xff\x01a", b"\x02a\0"),
+        (b"\x03\xff\xff\xff", b""),
+    ] {
+        assert_eq!(nsec::successor(&below(labels), &apex), below(next));
+    }
+}
+
+#[test]
+fn each_part_of_an_rrset_is_signed_once_whatever_its_order_and_ttl() {
+    let (fixture, plain) = (
+        Fixture::default(),
+        zone(DAY, "$GENERATE 1-3 @ A 192.0.2.$\n"),
+    );
+    let chained = Chained::new(&plain, &fixture.signer(&plain, NOW), None);
+    let question = Question {
+        qname: plain.apex(),
+        qtype: Rtype::A,
+        dnssec_ok: true,
+        is_closer: &|_| false,
+    };
+    for turn in 0..12 {
+        let Answer {
+            mut reply,
+            unsigned,
+            ..
+        } = chained.zone().answer(question).unwrap();
+        reply.records.remove(turn % 3);
+        reply.records.rotate_left(turn % 2);
+        let ttl = if turn < 6 { 5 } else { 60 };
+        reply.records.iter_mut().for_each(|record| record.ttl = ttl);
+        for missing in add_signatures(&mut reply.clone(), unsigned.clone(), NOW).unwrap() {
+            missing.sign(NOW).unwrap();
+        }
+        assert!(
+            add_signatures(&mut reply, unsigned, NOW)
+                .unwrap()
+                .is_empty()
+        );
+        let signature = &reply.records[2];
+        assert_eq!(
+            (signature.ttl, &signature.rdata[4..8]),
+            (ttl, &[0, 0, 0, 60][..])
+        );
+    }
+    assert_eq!(fixture.made(), 3);
+}
+
+#[test]
+fn at_every_hour_of_two_months_all_signatures_outlast_a_copy() {
+    for (expire, renewals) in [(7 * DAY, 8..=9), (28 * DAY, 2..=2)] {
+        let (fixture, plain) = (Fixture::default(), zone(expire, "a A 192.0.2.1\n"));
+        let mut before = None;
+        for now in (NOW..NOW + 60 * DAY).step_by(3_600) {
+            let chained = Chained::new(&plain, &fixture.signer(&plain, now), None);
+            let signed = Signed::new(
+                &Arc::new(chained.zone().clone()),
+                before.as_ref(),
+                &|| true,
+                now,
+            )
+            .unwrap();
+            for (_, set) in signed
+                .zone()
+                .rrsets()
+                .filter(|(_, set)| set.rtype() == Rtype::RRSIG)
+            {
+                let mut expiries = set
+                    .rdata()
+                    .map(|it| u32::from_be_bytes(it[8..12].try_into().unwrap()));
+                assert!(expiries.all(|expiry| expiry >= signed.expiry()));
+            }
+            assert!(signed.expiry() >= now + expire + 3_600);
+            before = Some(signed);
+        }
+        // The zone has five RRsets.
+        assert!(
+            renewals.contains(&(fixture.made() / 5 - 1)),
+            "{}",
+            fixture.made()
+        );
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn a_zone_that_is_kept_up_to_date_equals_one_that_is_signed_anew(
+        toggles in prop::collection::vec(r"([ab*]\.){0,2}[abc] (A 192\.0\.2\.1|TXT x|TXT y|NS n|DNAME d)\n", 1..24),
+    ) {
+        let (fixture, mut lines) = (Fixture::default(), Vec::new());
+        let signer = fixture.signer(&zone(DAY, ""), NOW);
+        let sign = |chained: &Chained, before: Option<&Signed>| {
+            Signed::new(&Arc::new(chained.zone().clone()), before, &|| true, NOW).unwrap()
+        };
+        let (mut chained, mut signed) = (None, None);
+        // Each line comes, and later goes.
+        for line in toggles.iter().chain(&toggles) {
+            match lines.iter().position(|it| it == line) {
+                Some(at) => drop(lines.remove(at)),
+                None => lines.push(line.clone()),
+            }
+            let plain = zone(DAY, &lines.concat());
+            let kept = Chained::new(&plain, &signer, chained.as_ref());
+            let version = sign(&kept, signed.as_ref());
+            let anew = sign(&Chained::new(&plain, &signer, None), None);
+            prop_assert_eq!(version.zone().digest(), anew.zone().digest());
+            (chained, signed) = (Some(kept), Some(version));
+        }
+    }
+}
+
+/// What the signers of a test share.
+struct Fixture {
+    /// The key.
+    keys: [Arc<ZoneKey>; 1],
+    /// Its signatures.
+    cache: Arc<SignatureCache>,
+    /// How many it has made.
+    made: Arc<AtomicUsize>,
+}
+
+impl Default for Fixture {
+    fn default() -> Self {
+        Self {
+            keys: [Arc::new(read(PUBLIC, PRIVATE).unwrap())],
+            cache: Arc::default(),
+            made: Arc::default(),
+        }
+    }
+}
+
+impl Fixture {
+    /// What signs a zone.
+    fn signer(&self, zone: &Zone, now: u32) -> Arc<Signer> {
+        let policy = Policy {
+            is_compact: false,
+            has_cds: false,
+            is_shared: true,
+            max_negative_ttl: 5,
+            earliest: 0,
+            cache: Arc::clone(&self.cache),
+        };
+        let made = Arc::clone(&self.made);
+        let count = Box::new(move |count| {
+            made.fetch_add(count, Ordering::Relaxed);
+        });
+        Arc::new(Signer::new(
+            zone.apex(),
+            zone.soa().expire,
+            &self.keys,
+            policy,
+            count,
+            now,
+        ))
+    }
+
+    /// How many signatures were made.
+    fn made(&self) -> usize {
+        self.made.load(Ordering::Relaxed)
+    }
+}
+
+/// A key from the texts of its files.
+fn read(public: &str, private: &str) -> Result<ZoneKey, Mistake> {
+    ZoneKey::read(source("K.key", public), source("K.private", private))
+}
+
+/// The zone `example.org` with records beside its SOA.
+fn zone(expire: u32, records: &str) -> Zone {
+    let source = source(
+        "db",
+        &format!("$TTL 60\n@ SOA a b 1 2 3 {expire} 60\n{records}"),
+    );
+    Zone::read(&name("example.org"), source, &mut |_, _| Err(String::new()))
+        .unwrap()
+        .zone
+}
+
+/// A file.
+fn source(name: &str, text: &str) -> Source {
+    Source {
+        name: name.into(),
+        octets: text.into(),
+    }
+}
+
+/// A name.
+fn name(text: &str) -> Name {
+    text.parse().unwrap()
+}
+
+/// The public file of a key that was made for these tests.
+const PUBLIC: &str =
+    "example.org. IN DNSKEY 257 3 15 1L5cGo2pq/HxszB51+uCPY2EXEZyeobUdhiuMWPdXV8=\n";
+
+/// Its private file.
+const PRIVATE: &str = "Private-key-format: v1.3
+Algorithm: 15 (ED25519)
+PrivateKey: 3T46FA56RLbSoU6agcbEPv/06VT+YM84T5C6bKRIHuY=
+";
+
+/// A time in 2027.
+const NOW: u32 = 1_800_000_000;
+
+/// Seconds of a day.
+const DAY: u32 = 86_400;

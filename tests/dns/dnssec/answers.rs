@@ -1,0 +1,279 @@
+//! Answers of a signed zone, and its real NSEC chain.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Query;
+use portolan_testkit::process::Launch;
+use portolan_testkit::process::pause;
+
+use super::keys::Key;
+use super::site::Plan;
+use super::site::Site;
+use super::site::ZONE;
+use super::site::has;
+use super::validators::Validators;
+use super::validators::are_there;
+use crate::dns::answer::rcode;
+
+/// Questions about each kind of record, and a part of each answer.
+pub(super) const RECORDS: [(&str, &str); 13] = [
+    ("@ SOA", "604800 5"),
+    ("@ NS", "IN NS ns"),
+    ("@ MX", "MX 10"),
+    ("@ DNSKEY", "257 3"),
+    ("mail A", "192.0.2.3"),
+    ("mail CAA", "ca.example"),
+    ("mail NSEC", "A MX TXT RRSIG NSEC HTTPS CAA"),
+    ("www A", "192.0.2.2"),
+    ("a.b.moved A", "192.0.2.4"),
+    ("safe DS", "DS 1 13 2"),
+    ("open DS", "ANSWER: 0"),
+    ("b.deep A", "NOERROR"),
+    ("www AAAA", "ANSWER: 1"),
+];
+
+#[test]
+fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    let site = Site::with(&[&key], "")?;
+    site.run("app")?;
+    let validators = Validators::new(site.addr(), &key)?;
+    for (question, expected) in RECORDS {
+        validators.secure(question, expected)?;
+    }
+    validators.secure("app A", "192.0.2.10")?;
+    // One name behind each of the chain.
+    for name in
+        "0 alias0 app0 b.b.deep gone gone0 x.mail moved0 ns0 open0 safe0 x.own.wild zz".split(' ')
+    {
+        validators.secure(&format!("{name} A"), "NXDOMAIN")?;
+    }
+    site.says("nobody A", &["NXDOMAIN", "!RRSIG", "!NSEC"])?;
+    site.says("mail RRSIG +bufsize=512 +ignore", &[" tc"])?;
+    site.says("ns A +dnssec +tcp", &["RRSIG A 13 3 60"])
+}
+
+#[test]
+fn names_in_mixed_case_validate() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    let site = Site::with(&[&key], "")?;
+    let validators = Validators::new(site.addr(), &key)?;
+    for question in ["mAiL MX", "MAIL HTTPS", "WwW A", "NoBody A", "X.WiLd A"] {
+        validators.secure(question, "")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    for dnssec in ["denial nsec", "denial compact"] {
+        let site = Site::start(
+            &[&key],
+            Plan {
+                dnssec,
+                ..Plan::default()
+            },
+        )?;
+        let validators = Validators::new(site.addr(), &key)?;
+        validators.secure("mail AAAA", "ANSWER: 0")?;
+        for (rtype, expected) in [("MX", "MX 20"), ("TXT", "Some Text"), ("HTTPS", "alpn")] {
+            has(
+                &validators.unbound(&format!("mail {rtype}"))?,
+                &[" ad;", expected],
+            )?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn timing_a_name_that_was_denied_is_there_after_five_seconds() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    let site = Site::with(&[&key], "")?;
+    let validators = Validators::new(site.addr(), &key)?;
+    validators.secure("new A", "NXDOMAIN")?;
+    site.run("new")?;
+    site.says("new0 A +dnssec", &[" 5 IN SOA", " 5 IN NSEC", "! 60 IN"])?;
+    // Unbound counts in whole seconds, the last one included.
+    pause(Duration::from_secs(6));
+    validators.secure("new A", "192.0.2.10")
+}
+
+#[test]
+fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let (key, child) = (Key::usual()?, Key::new("-a 15 -f KSK kid.example.org")?);
+    let parent = format!(
+        "{ZONE}kid NS ns\n{}\nplain NS ns\n*.far CNAME mail.kid\n",
+        child.ds()?
+    );
+    let blocks = &format!(
+        "kid.example.org:PORT {{\nfile child\ndnssec {{\nkey file {}.key\n}}\n}}\n\
+         plain.example.org:PORT {{\nfile child\n}}\n",
+        child.stem
+    );
+    let launch = |launch: Launch| launch.file("db", &parent).file("child", ZONE);
+    let site = Site::start(
+        &[&key],
+        Plan {
+            blocks,
+            launch: Some(&launch),
+            ..Plan::default()
+        },
+    )?;
+    let validators = Validators::new(site.addr(), &key)?;
+    validators.secure("mail.kid A", "192.0.2.2")?;
+    validators.secure("x.far A", "192.0.2.2")?;
+    has(
+        &validators.delv("mail.plain A")?,
+        &["unsigned answer", "192.0.2.2"],
+    )?;
+    has(
+        &validators.unbound("mail.plain A")?,
+        &["! ad;", "192.0.2.2"],
+    )?;
+    let proof = "NSEC plain.example.org. NS RRSIG NSEC";
+    site.says(
+        "x.open A +dnssec",
+        &[proof, "192.0.2.7", "!RRSIG NS ", "!RRSIG A "],
+    )?;
+    site.says("x.safe A +dnssec", &["RRSIG DS", "!NSEC", "!RRSIG NS "])
+}
+
+#[test]
+fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let zone = format!("{ZONE}*.far CNAME mail.example.net.\n");
+    let launch = |launch: Launch| launch.file("db", &zone);
+    let (key, blocks) = (Key::usual()?, "example.net:PORT {\nfile db\n}\n");
+    let site = Site::start(
+        &[&key],
+        Plan {
+            blocks,
+            launch: Some(&launch),
+            ..Plan::default()
+        },
+    )?;
+    site.says(
+        "x.far A +dnssec",
+        &["192.0.2.2", "RRSIG CNAME 13 3", "IN NSEC", "RRSIG NSEC"],
+    )
+}
+
+#[test]
+fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    let site = Site::with(&[&key], "minimal\nloadbalance")?;
+    let validators = Validators::new(site.addr(), &key)?;
+    for (question, expected) in [
+        ("x.y.wild A", "192.0.2.5"),
+        ("*.wild A", "192.0.2.5"),
+        ("z.wild TXT", "ANSWER: 0"),
+        ("own.wild A", "ANSWER: 0"),
+        ("x.alias A", "192.0.2.3"),
+    ] {
+        validators.secure(question, expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let (key, docker) = (Key::usual()?, "localise_queries 127.0.0.0/8");
+    let lines = "hosts {\n127.0.0.9 both.example.org\n192.0.2.9 both.example.org\n}";
+    let site = Site::start(
+        &[&key],
+        Plan {
+            docker,
+            lines,
+            ..Plan::default()
+        },
+    )?;
+    site.says("both A +dnssec", &["127.0.0.9", "!192.0.2.9"])?;
+    Validators::new(site.addr(), &key)?.secure("both A", "127.0.0.9")
+}
+
+#[test]
+fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    let site = Site::with(&[&key], "")?;
+    site.says("mail A", &["192.0.2.2"])?;
+    assert_eq!(site.signatures()?, 0.0);
+    let flood = |round: u32| {
+        for (number, letter) in (0..260).zip(('a'..='z').cycle()) {
+            let query = Query::new(
+                &format!("{letter}{round}-{number}.example.org"),
+                RecordType::A,
+            );
+            let response = site.server.udp().ask(&query.dnssec_ok(true))?;
+            ensure!(rcode(&response) == ResponseCode::NXDomain && response.authorities.len() >= 4);
+        }
+        site.signatures()
+    };
+    let first = flood(1)?;
+    // The chain has 12 names.
+    ensure!((2.0..=12.0).contains(&first), "{first}");
+    assert_eq!(flood(2)?, first);
+    assert_eq!(site.metric("coredns_dnssec_cache_misses_total")?, first);
+    Ok(())
+}
+
+#[test]
+fn the_types_of_dnssec_are_answered_with_and_without_do() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let key = Key::usual()?;
+    let site = Site::start(
+        &[&key],
+        Plan {
+            dnssec: "cds",
+            ..Plan::default()
+        },
+    )?;
+    for option in ["+nodnssec", "+dnssec"] {
+        site.says(
+            &format!("mail RRSIG {option}"),
+            &["ANSWER: 6", "RRSIG CAA", "!IN A "],
+        )?;
+    }
+    for rtype in ["NSEC", "DNSKEY", "CDS", "CDNSKEY", "ANY"] {
+        site.says(&format!("@ {rtype}"), &["ANSWER: 1", "!IN RRSIG"])?;
+        site.says(&format!("@ {rtype} +dnssec"), &["ANSWER: 2", "IN RRSIG"])?;
+    }
+    site.says(
+        "@ CDS +nosplit",
+        &[&key.ds()?.replace("IN DS", "3600 IN CDS")],
+    )?;
+    Validators::new(site.addr(), &key)?.secure("mail ANY", "192.0.2.2")?;
+    Site::with(&[&key], "")?.says("@ CDS", &["NOERROR", "ANSWER: 0"])
+}

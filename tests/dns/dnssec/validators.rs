@@ -1,0 +1,135 @@
+//! Those who judge a signed `example.org`.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::process::Command;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use tempfile::NamedTempFile;
+
+use super::keys::Key;
+use super::keys::run;
+use crate::dns::unbound::Unbound;
+use crate::support::dig;
+use crate::support::needs;
+
+/// delv and Unbound, which trust one key and ask one server.
+pub(super) struct Validators {
+    /// The server.
+    server: SocketAddr,
+    /// The trust anchor of delv.
+    anchor: NamedTempFile,
+    /// Unbound.
+    unbound: Unbound,
+}
+
+// === impl Validators ===
+
+impl Validators {
+    /// Starts them. Unbound asks in mixed case, and denies names by the NSEC records it has.
+    pub(super) fn new(server: SocketAddr, key: &Key) -> anyhow::Result<Self> {
+        let (ds, anchor) = (key.ds()?, NamedTempFile::new()?);
+        let (head, digest) = ds.rsplit_once(' ').context("no digest")?;
+        let head = head.replace("IN DS", "static-ds");
+        fs::write(
+            &anchor,
+            format!("trust-anchors {{ {head} \"{digest}\"; }};\n"),
+        )?;
+        let options = "use-caps-for-id: yes\naggressive-nsec: yes\ntrust-anchor-signaling: no\n";
+        let unbound = Unbound::validating_with(server, &[ds], options)?;
+        Ok(Self {
+            server,
+            anchor,
+            unbound,
+        })
+    }
+
+    /// Checks that both find the answer to `NAME TYPE` secure, and that Unbound's has a text.
+    pub(super) fn secure(&self, question: &str, expected: &str) -> anyhow::Result<()> {
+        let text = self.delv(question)?;
+        ensure!(
+            text.contains("fully validated") && !text.contains("unsigned"),
+            "{question}: {text}"
+        );
+        let text = self.unbound(question)?;
+        ensure!(
+            text.contains(" ad;") && text.contains(expected),
+            "{question}: {expected}: {text}"
+        );
+        Ok(())
+    }
+
+    /// What delv says.
+    pub(super) fn delv(&self, question: &str) -> anyhow::Result<String> {
+        let output = Command::new("delv")
+            .args([
+                "@127.0.0.1",
+                "-p",
+                &self.server.port().to_string(),
+                "+root=example.org",
+                "-a",
+            ])
+            .arg(self.anchor.path())
+            .args(arguments(question))
+            .output()?;
+        Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
+    }
+
+    /// What Unbound says.
+    pub(super) fn unbound(&self, question: &str) -> anyhow::Result<String> {
+        ask(self.unbound.addr(), question)
+    }
+}
+
+/// Whether all programs are there.
+pub(super) fn are_there() -> bool {
+    needs(&[
+        "delv",
+        "dig",
+        "dnssec-keygen",
+        "ldns-verify-zone",
+        "unbound",
+    ])
+}
+
+/// What dig prints for `NAME TYPE OPTION...`, with single spaces. The name is relative to the zone.
+pub(super) fn ask(server: SocketAddr, question: &str) -> anyhow::Result<String> {
+    let arguments = arguments(question);
+    let text = dig(
+        server,
+        &arguments.iter().map(String::as_str).collect::<Vec<_>>(),
+    )?;
+    Ok(text
+        .lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ") + "\n")
+        .collect())
+}
+
+/// Has ldns and BIND verify the zone that a server hands over, and gives it.
+pub(super) fn verified(server: SocketAddr) -> anyhow::Result<String> {
+    let (text, file) = transferred(server)?;
+    run(Command::new("ldns-verify-zone").arg(file.path())).context(text.clone())?;
+    run(Command::new("dnssec-verify")
+        .args(["-z", "-o", "example.org"])
+        .arg(file.path()))
+    .context(text.clone())?;
+    Ok(text)
+}
+
+/// The zone that a server hands over, and a file with it.
+pub(super) fn transferred(server: SocketAddr) -> anyhow::Result<(String, NamedTempFile)> {
+    let (text, file) = (
+        ask(server, "@ AXFR +onesoa +noall +answer")?,
+        NamedTempFile::new()?,
+    );
+    ensure!(text.contains(" RRSIG SOA "), "{text}");
+    fs::write(&file, &text)?;
+    Ok((text, file))
+}
+
+/// The words of a question, with the whole name.
+fn arguments(question: &str) -> Vec<String> {
+    let whole = question.replacen(' ', ".example.org ", 1).replace("@.", "");
+    whole.split(' ').map(str::to_owned).collect()
+}
