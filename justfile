@@ -104,6 +104,14 @@ old-member:
     PORTOLAN_OLD_MEMBER="$PWD/target/old-member/target/debug/portolan" \
         cargo nextest run --locked --test integration -E 'test(/^gossip::ages::/)'
 
+# delv, Unbound and ldns judge a signed zone here and at BIND, NSD and Knot DNS, while containers come and go for an hour.
+soak-dnssec seconds="3600":
+    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture timing_validators_find_no_fault
+
+# What signed answers, random names and a signed transfer cost.
+bench-dnssec *arguments:
+    cargo bench --locked --bench dnssec -- {{ arguments }}
+
 # Publishing for an hour with providers that hang, refuse, lie and lose answers. Then 10 minutes beside a rival at each server, a
 # partition of a minute (as root), and 100,000 random zones. Not by nextest, which ends long tests.
 soak-publish seconds="3600":
