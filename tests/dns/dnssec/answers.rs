@@ -187,6 +187,8 @@ fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Re
     }
     let key = Key::usual()?;
     let site = Site::with(&[&key], "minimal\nloadbalance")?;
+    // The signature is that of the wildcard, whatever the name.
+    site.says("x.y.wild A +dnssec", &["RRSIG A 13 3 ", "IN NSEC"])?;
     let validators = Validators::new(site.addr(), &key)?;
     for (question, expected) in [
         ("x.y.wild A", "192.0.2.5"),

@@ -207,14 +207,18 @@ fn timing_signatures_outlast_the_copy_of_a_secondary_for_thirty_days() -> anyhow
     let holds = |server, days: i32| {
         eventually(|| {
             let (_, file) = transferred(server)?;
-            let time = format!("+{}", days * 86_400);
-            run(Command::new("ldns-verify-zone")
-                .args(["-t", &time, "-e", "P7D"])
-                .arg(file.path()))
+            // The copy of a secondary expires after a week.
+            for day in [days, days + 7] {
+                let time = format!("+{}", day * 86_400);
+                run(Command::new("ldns-verify-zone")
+                    .args(["-t", &time])
+                    .arg(file.path()))?;
+            }
+            Ok(())
         })
     };
     holds(at, 0)?;
-    for days in [7, 15, 22, 30] {
+    for days in [8, 15, 22, 30] {
         set_clock(days)?;
         holds(site.addr(), days)?;
     }
