@@ -55,7 +55,7 @@ impl Origin {
             Source::Remote { member, .. } => Self::Member(Arc::clone(member)),
             Source::HostsFile(path) => Self::HostsFile(Arc::clone(path)),
             Source::TraefikFile(path) => Self::TraefikFile(Arc::clone(path)),
-            Source::Inline => Self::Inline,
+            Source::Inline | Source::Pool(_) => Self::Inline,
         }
     }
 }

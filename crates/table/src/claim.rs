@@ -11,7 +11,9 @@ use smallvec::SmallVec;
 
 use crate::LayerId;
 use crate::packed::PackedRow;
+use crate::row::DOWN;
 use crate::row::STANDBY;
+use crate::row::seconds;
 use crate::shard::Run;
 use crate::shard::Shard;
 use crate::shard::Slot;
@@ -48,6 +50,19 @@ pub(crate) enum Kind {
     Ptr,
 }
 
+/// How much a record counts. Of the records of an owner, those of the first rank are answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rank {
+    /// It has no mark.
+    Active,
+    /// It fails its health check.
+    Down,
+    /// Its container does not run.
+    Standby,
+    /// It only makes its name exist.
+    Placeholder,
+}
+
 // === impl Claim ===
 
 impl<'a> Claim<'a> {
@@ -62,14 +77,22 @@ impl<'a> Claim<'a> {
         }
     }
 
-    /// Whether the record is on standby.
-    pub(crate) fn is_standby(&self) -> bool {
-        self.ttl & STANDBY != 0
+    /// How much the record counts.
+    pub(crate) fn rank(&self) -> Rank {
+        if self.ttl & STANDBY == 0 {
+            Rank::Active
+        } else if self.kind == Kind::A && self.value == [0; 4] {
+            Rank::Placeholder
+        } else if self.ttl & DOWN != 0 {
+            Rank::Down
+        } else {
+            Rank::Standby
+        }
     }
 
     /// The TTL alone.
     pub(crate) fn seconds(&self) -> u32 {
-        self.ttl & !STANDBY
+        seconds(self.ttl)
     }
 
     /// Appends the claim to others.

@@ -38,6 +38,10 @@ pub enum Reason {
     RrsetFull,
     /// It is on standby, and another source has the name.
     Standby,
+    /// It fails its health check, and another address of the name does not.
+    Down,
+    /// It only makes a name exist that has no address.
+    NoAddress,
 }
 
 // === impl Reason ===
@@ -47,6 +51,8 @@ impl fmt::Display for Reason {
         f.write_str(match self {
             Self::CnameBesideOtherData => "a CNAME beside other data of the name",
             Self::SeveralCnames => "another CNAME of the name comes first",
+            Self::Down => "its health check fails",
+            Self::NoAddress => "it stands for no address",
             Self::RrsetFull => "too many values",
             Self::Standby => "on standby, and another source has the name",
         })

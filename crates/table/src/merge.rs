@@ -2,6 +2,7 @@
 
 use portolan_proto::MAX_NAME;
 use portolan_proto::Rrset;
+use portolan_proto::Rtype;
 use smallvec::SmallVec;
 
 use crate::LayerId;
@@ -9,6 +10,7 @@ use crate::Reason;
 use crate::claim::Claim;
 use crate::claim::Claims;
 use crate::claim::Kind;
+use crate::claim::Rank;
 use crate::shard::Slot;
 use crate::shard::write_entry;
 
@@ -27,6 +29,16 @@ pub(crate) fn merge(claims: &[Claim<'_>], layer: LayerId, entries: &mut Vec<u8>)
     for of_kind in shown.chunk_by(|left, right| left.kind == right.kind) {
         write_entry(entries, layer, Slot::Own, |out| encode(of_kind, out));
     }
+    if let ([], [placeholder, ..]) = (&shown[..], claims) {
+        write_entry(entries, layer, Slot::Own, |out| {
+            Rrset::write_record(
+                out,
+                Rtype::HINFO,
+                placeholder.seconds(),
+                b"\x0ano address\x00",
+            );
+        });
+    }
     claims.len() - shown.len()
 }
 
@@ -34,15 +46,22 @@ pub(crate) fn merge(claims: &[Claim<'_>], layer: LayerId, entries: &mut Vec<u8>)
 /// The claims are sorted by value.
 pub(crate) fn judge(claims: &[Claim<'_>]) -> SmallVec<[Option<Reason>; 4]> {
     let is_cname = |claim: &Claim<'_>| claim.kind == Kind::Cname;
-    let has_active = claims.iter().any(|claim| !claim.is_standby());
-    let counts = |claim: &&Claim<'_>| !(has_active && claim.is_standby());
+    let best = claims
+        .iter()
+        .map(Claim::rank)
+        .fold(Rank::Standby, Rank::min);
+    let counts = |claim: &&Claim<'_>| claim.rank() == best;
     let has_other_data = !claims.iter().filter(counts).all(is_cname);
     let mut values = 0;
     let mut before: Option<&Claim<'_>> = None;
     let mut verdicts = SmallVec::with_capacity(claims.len());
     for claim in claims {
         if !counts(&claim) {
-            verdicts.push(Some(Reason::Standby));
+            verdicts.push(Some(match claim.rank() {
+                Rank::Down => Reason::Down,
+                Rank::Placeholder => Reason::NoAddress,
+                Rank::Active | Rank::Standby => Reason::Standby,
+            }));
             continue;
         }
         if before.is_none_or(|before| before.kind != claim.kind) {

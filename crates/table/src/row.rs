@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::hash::Hash;
 use std::hash::Hasher;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
@@ -52,6 +53,8 @@ pub enum Source {
     HostsFile(Arc<str>),
     /// A file of Traefik's dynamic configuration, by path.
     TraefikFile(Arc<str>),
+    /// A pool, by its first name.
+    Pool(Arc<str>),
     /// A container.
     Container {
         /// Cluster member or Docker endpoint that sees it.
@@ -105,8 +108,53 @@ impl Row {
     /// has a record of its owner that is not on standby.
     #[must_use]
     pub fn standby(self) -> Self {
-        let ttl = self.ttl | STANDBY;
+        let ttl = seconds(self.ttl).min(DOWN - 1) | STANDBY;
         Self { ttl, ..self }
+    }
+
+    /// The record as one that fails its health check: on standby, but before others that are.
+    #[must_use]
+    pub fn down(self) -> Self {
+        let row = self.standby();
+        Self {
+            ttl: row.ttl | DOWN,
+            ..row
+        }
+    }
+
+    /// The record without such a mark.
+    #[must_use]
+    pub fn unmarked(self) -> Self {
+        Self {
+            ttl: seconds(self.ttl),
+            ..self
+        }
+    }
+
+    /// What makes a name exist while it has no address: 0.0.0.0 on standby, which is never
+    /// answered. A name that has nothing else gets a HINFO record, so that it exists in zone
+    /// transfers and NSEC chains as well.
+    pub fn placeholder(owner: Name) -> Self {
+        Self {
+            owner,
+            rdata: Rdata::A(Ipv4Addr::UNSPECIFIED),
+            ttl: STANDBY | 5,
+        }
+    }
+
+    /// Whether it is on standby, for whatever reason.
+    pub fn is_standby(&self) -> bool {
+        self.ttl & STANDBY != 0
+    }
+
+    /// Whether it fails its health check.
+    pub fn is_down(&self) -> bool {
+        self.is_standby() && self.ttl & DOWN != 0
+    }
+
+    /// Whether it is a [placeholder](Self::placeholder).
+    pub fn is_placeholder(&self) -> bool {
+        self.is_standby() && self.rdata == Rdata::A(Ipv4Addr::UNSPECIFIED)
     }
 }
 
@@ -116,6 +164,7 @@ impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Inline => f.write_str("configuration"),
+            Self::Pool(name) => write!(f, "pool {name}"),
             Self::HostsFile(path) => write!(f, "hosts file {path}"),
             Self::TraefikFile(path) => write!(f, "Traefik file {path}"),
             Self::Container { member, id, name } => {
@@ -167,6 +216,18 @@ impl fmt::Debug for Batch {
 /// it passes through everything that carries records, other members of a
 /// cluster included; those that do not know it leave out the record.
 pub(crate) const STANDBY: u32 = 1 << 31;
+
+/// Beside [`STANDBY`], marks a record that fails its health check.
+pub(crate) const DOWN: u32 = 1 << 30;
+
+/// A TTL without its marks.
+pub(crate) fn seconds(ttl: u32) -> u32 {
+    if ttl & STANDBY == 0 {
+        ttl
+    } else {
+        ttl & (DOWN - 1)
+    }
+}
 
 #[cfg(test)]
 mod tests {

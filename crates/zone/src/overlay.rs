@@ -122,6 +122,7 @@ fn merge(own: &[Rrset], claims: &Claims, is_apex: bool) -> Vec<Rrset> {
     let stages = before.chain([(own, true)]).chain(behind);
     let mut merged: BTreeMap<Rtype, Rrset> = BTreeMap::new();
     let mut is_alias = None;
+    let mut is_withheld = false;
     for (sets, is_own) in stages {
         let may_be = |rtype: Rtype| is_own || is_claimable(rtype, is_apex);
         let sets: Vec<&Rrset> = sets.iter().filter(|set| may_be(set.rtype())).collect();
@@ -138,7 +139,9 @@ fn merge(own: &[Rrset], claims: &Claims, is_apex: bool) -> Vec<Rrset> {
             break;
         }
         // A and AAAA count as one: a name has the addresses of one stage.
-        let has_address = ADDRESSES.iter().any(|rtype| merged.contains_key(rtype));
+        let has_address = is_withheld || ADDRESSES.iter().any(|rtype| merged.contains_key(rtype));
+        // By HINFO a stage says that the name has no address for now.
+        is_withheld |= !is_own && sets.iter().any(|set| set.rtype() == Rtype::HINFO);
         for set in sets {
             let rtype = set.rtype();
             let is_taken = has_address && ADDRESSES.contains(&rtype);
