@@ -1,0 +1,88 @@
+//! One GET request on a connection that the caller has opened, without a task of its own.
+
+use std::io;
+use std::sync::Arc;
+
+use http_body_util::BodyExt as _;
+use hyper::Request;
+use hyper::client::conn::http1;
+use hyper::header::{CONNECTION, HOST, USER_AGENT};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::address::Stream;
+use crate::http::HttpError;
+use crate::trust::Trust;
+
+/// A GET request. No redirect is followed.
+#[derive(Clone, Copy, Debug)]
+pub struct Get<'a> {
+    /// The name for `Host` and for TLS.
+    pub host: &'a str,
+    /// The path.
+    pub path: &'a str,
+    /// Whom to trust; none for plain HTTP.
+    pub tls: Option<Trust>,
+    /// How many octets of the body are read.
+    pub most: usize,
+}
+
+/// Most octets of the head of a response.
+const MAX_HEAD: usize = 32 << 10;
+
+// === impl Get ===
+
+impl Get<'_> {
+    /// Gives the status and the beginning of the body. The caller bounds the time.
+    ///
+    /// # Errors
+    ///
+    /// If there is no response.
+    pub async fn send(self, stream: TcpStream) -> Result<(u16, Vec<u8>), HttpError> {
+        stream.set_nodelay(true)?;
+        let host = if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.to_owned()
+        };
+        let request = Request::get(self.path)
+            .header(HOST, host)
+            .header(USER_AGENT, "portolan")
+            .header(CONNECTION, "close")
+            .body(String::new())?;
+        let stream: Box<dyn Stream> = match self.tls {
+            None => Box::new(stream),
+            Some(trust) => {
+                let name = ServerName::try_from(self.host.to_owned()).map_err(io::Error::other)?;
+                let connector = TlsConnector::from(Arc::clone(trust.config()?));
+                Box::new(connector.connect(name, stream).await?)
+            }
+        };
+        let (mut sender, connection) = http1::Builder::new()
+            .max_buf_size(MAX_HEAD)
+            .handshake(TokioIo::new(stream))
+            .await?;
+        let exchange = async {
+            let mut response = sender.send_request(request).await?;
+            let mut body = Vec::new();
+            while body.len() < self.most
+                && let Some(frame) = response.frame().await
+            {
+                body.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            }
+            body.truncate(self.most);
+            Ok((response.status().as_u16(), body))
+        };
+        let drive = async {
+            // The exchange learns how the connection has ended.
+            drop(connection.await);
+            std::future::pending().await
+        };
+        tokio::select! {
+            result = exchange => result,
+            result = drive => result,
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! TLS for single requests, set up when it is first needed.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::{
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+
+use crate::certificates::{client_config, system_authorities};
+
+/// Which servers are believed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trust {
+    /// Those that an authority of the system vouches for.
+    System,
+    /// Any: for health checks that say `insecure`.
+    Anyone,
+}
+
+/// Takes any certificate.
+#[derive(Debug)]
+struct Unverified;
+
+// === impl Trust ===
+
+impl Trust {
+    /// The configuration of TLS.
+    pub(crate) fn config(self) -> io::Result<&'static Arc<ClientConfig>> {
+        static SYSTEM: OnceLock<Arc<ClientConfig>> = OnceLock::new();
+        static ANYONE: OnceLock<Arc<ClientConfig>> = OnceLock::new();
+        let kept = if self == Self::System {
+            &SYSTEM
+        } else {
+            &ANYONE
+        };
+        if let Some(config) = kept.get() {
+            return Ok(config);
+        }
+        let authorities = match self {
+            Self::System => system_authorities()
+                .map_err(io::Error::other)?
+                .ok_or_else(|| io::Error::other("no certificate authorities: set SSL_CERT_FILE"))?,
+            Self::Anyone => RootCertStore::empty(),
+        };
+        let mut config = client_config(authorities, None).map_err(io::Error::other)?;
+        // A resumed session would hide that a certificate has expired.
+        config.resumption = Resumption::disabled();
+        if self == Self::Anyone {
+            config
+                .dangerous()
+                .set_certificate_verifier(Arc::new(Unverified));
+        }
+        Ok(kept.get_or_init(|| Arc::new(config)))
+    }
+}
+
+// === impl Unverified ===
+
+impl ServerCertVerifier for Unverified {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        ring::default_provider()
+            .signature_verification_algorithms
+            .supported_schemes()
+    }
+}
