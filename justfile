@@ -124,6 +124,14 @@ soak-publish seconds="3600":
 bench-publish *arguments:
     cargo bench --locked --bench publish -- {{ arguments }}
 
+# A pool for an hour across a network that loses 5 % of its packets; as root.
+soak-pools seconds="3600":
+    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture pools::loss
+
+# What 10,000 targets of pools cost.
+bench-pools *arguments:
+    cargo bench --locked --bench pools -- {{ arguments }}
+
 # Fuzz one target, from what was found before and from our own seeds: query, message, https, proxy.
 fuzz target seconds="600":
     mkdir -p fuzz/corpus/{{ target }}

@@ -25,4 +25,5 @@ mod sight;
 mod site;
 mod spread;
 mod strangers;
+mod votes;
 mod zones;

@@ -14,5 +14,6 @@ mod docker;
 mod encrypted;
 mod gossip;
 mod observe;
+mod pools;
 mod publish;
 mod support;

@@ -11,7 +11,7 @@ mod latency;
 mod mistakes;
 pub(crate) mod mock;
 mod once;
-mod peer;
+pub(crate) mod peer;
 mod records;
 pub(crate) mod site;
 mod soak;

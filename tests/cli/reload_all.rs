@@ -40,6 +40,8 @@ fn written(name: &str, upstream: &str) -> String {
         "hosts" => block("192.0.2.1 hosts.example\nfallthrough"),
         // A line for each query is more than the test can read.
         "log" => block("class error"),
+        "pool" => "pool pool.example {\ntarget 192.0.2.6\n}".to_owned(),
+        "wan-address" => block("interface lo"),
         "prometheus" => "prometheus 127.0.0.1:@metrics".to_owned(),
         "publish" => {
             format!("publish rfc2136 {upstream} {{\nowner home\nzone published.example\n}}")
@@ -91,6 +93,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
         .await_address("forwarded.example", [192, 0, 2, 5])?;
     let names = [
         "hosts",
+        "pool",
         "rewritten",
         "template",
         "www.file",

@@ -96,7 +96,7 @@ fn answers_are_what_the_description_says() -> anyhow::Result<()> {
         api.check_fault(&serde_json::from_slice(&wrong.body)?)?;
         count += 1;
     }
-    ensure!(count == 9, "{count} paths");
+    ensure!(count == 11, "{count} paths");
     for (method, path, status) in [("GET", "nothing", 404), ("DELETE", "status", 405)] {
         let wrong = http::request(port, method, &format!("/api/v1/{path}"), &[])?;
         ensure!(wrong.status == status, "{path}: {wrong:?}");

@@ -22,7 +22,7 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
     for file in files {
         let mut command = Command::new("env");
         command
-            .args(["CF_API_TOKEN=example", BINARY, "check"])
+            .args(["CF_API_TOKEN=example", "GANDI_PAT=example", BINARY, "check"])
             .arg(&file);
         let ended = finish(command, "")?;
         ended.ensure_code(0)?;

@@ -51,7 +51,7 @@ acl.example:@dns {{
     }}
     whoami
 }}
-dns64.example:@dns {{
+{POOL}dns64.example:@dns {{
     bind 127.0.0.1
     prometheus 127.0.0.1:@metrics
     dns64 {{
@@ -138,6 +138,20 @@ signed.example:@dns {
     }
     transfer {
         to 127.0.0.0/8
+    }
+}
+";
+
+/// A block with a pool of the public address.
+const POOL: &str = "pool.example:@dns {
+    bind 127.0.0.1
+    pool pool.example {
+        target wan4
+        check tcp @dns
+    }
+    wan-address {
+        interface lo
+        allow_private
     }
 }
 ";

@@ -10,7 +10,7 @@ use crate::observe::http::get;
 use crate::support::needs;
 
 /// The token that may do all.
-pub(super) const TOKEN: &str = "token-that-may-write";
+pub(crate) const TOKEN: &str = "token-that-may-write";
 
 /// The providers.
 pub(super) const PROVIDERS: [&str; 3] = ["cloudflare", "gandi", "webhook"];

@@ -37,7 +37,7 @@ alias CNAME hand
 
 /// Which server it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// BIND.
     Bind,
     /// Knot DNS.
@@ -48,7 +48,7 @@ pub(super) enum Kind {
 
 /// A server with the zone `example.org`.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(crate) struct Peer {
     /// The process.
     process: Process,
     /// Where it answers.
@@ -74,7 +74,7 @@ impl Kind {
     }
 
     /// Starts it with the zone.
-    pub(super) fn start(self) -> anyhow::Result<Peer> {
+    pub(crate) fn start(self) -> anyhow::Result<Peer> {
         self.start_with(ZONE)
     }
 
@@ -130,7 +130,7 @@ impl Kind {
 
 impl Peer {
     /// Where it answers.
-    pub(super) fn addr(&self) -> SocketAddr {
+    pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 

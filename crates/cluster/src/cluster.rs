@@ -8,6 +8,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use portolan_feed::Board;
 use portolan_table::Batch;
+use portolan_target::Ballot;
+use portolan_target::Count;
 use tokio::runtime::Builder;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
@@ -79,6 +81,8 @@ impl Cluster {
             changed: Arc::new(Notify::new()),
             versions: Versions::default(),
             board: Board::default(),
+            ballot: watch::Sender::default(),
+            count: watch::Sender::default(),
             members: ArcSwap::default(),
         });
         let stop = CancellationToken::new();
@@ -171,6 +175,11 @@ impl Cluster {
     /// Where publishers take turns with those of other members.
     pub fn board(&self) -> Board {
         self.shared.board.clone()
+    }
+
+    /// Where this server votes on the targets of pools, and hears what the others say.
+    pub fn votes(&self) -> (watch::Sender<Ballot>, watch::Receiver<Count>) {
+        (self.shared.ballot.clone(), self.shared.count.subscribe())
     }
 
     /// Who there is, this member first.

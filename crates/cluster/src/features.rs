@@ -25,6 +25,8 @@ pub(crate) struct Features {
     pub(crate) zones: bool,
     /// Messages about what is to be published.
     pub(crate) wishes: bool,
+    /// Votes, and records that are down. Others get such records as ordinary ones.
+    pub(crate) checks: bool,
 }
 
 /// Stands for [`Features::standby`].
@@ -39,6 +41,9 @@ const ZONES: u8 = 3;
 /// Stands for [`Features::wishes`] in metadata.
 const WISHES: u8 = 4;
 
+/// Stands for [`Features::checks`] in metadata.
+const CHECKS: u8 = 5;
+
 /// Marks a source of derived names in its number: members count their sources from one.
 pub(crate) const DERIVED: u64 = 1 << 40;
 
@@ -51,6 +56,7 @@ impl Features {
         derived: true,
         zones: true,
         wishes: true,
+        checks: true,
     };
 
     /// What a member says in its metadata.
@@ -60,6 +66,7 @@ impl Features {
             derived: metadata.contains(&DERIVED_NAMES),
             zones: metadata.contains(&ZONES),
             wishes: metadata.contains(&WISHES),
+            checks: metadata.contains(&CHECKS),
         }
     }
 
@@ -70,6 +77,7 @@ impl Features {
             (self.derived, DERIVED_NAMES),
             (self.zones, ZONES),
             (self.wishes, WISHES),
+            (self.checks, CHECKS),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
@@ -81,6 +89,7 @@ impl Features {
             && (self.derived || !other.derived)
             && (self.zones || !other.zones)
             && (self.wishes || !other.wishes)
+            && (self.checks || !other.checks)
     }
 
     /// What both members understand.
@@ -90,6 +99,7 @@ impl Features {
             derived: self.derived && other.derived,
             zones: self.zones && other.zones,
             wishes: self.wishes && other.wishes,
+            checks: self.checks && other.checks,
         }
     }
 
@@ -98,6 +108,7 @@ impl Features {
         Self {
             standby: self.standby || source.rows.iter().any(is_standby),
             derived: self.derived || is_derived(key),
+            checks: self.checks || source.rows.iter().any(Row::is_down),
             ..self
         }
     }
@@ -118,6 +129,13 @@ impl Features {
         }
         let mut chosen = sources.clone();
         chosen.retain(|key, source| {
+            for row in source
+                .rows
+                .iter_mut()
+                .filter(|row| !self.checks && row.is_down())
+            {
+                *row = row.clone().unmarked();
+            }
             source.rows.retain(|row| self.standby || !is_standby(row));
             !source.rows.is_empty() && (self.derived || !is_derived(*key))
         });
@@ -138,6 +156,29 @@ pub(crate) fn is_derived(key: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_of_the_first_release_gets_a_record_that_is_down_as_an_ordinary_one() {
+        let row = Row {
+            owner: "app.lan".parse().unwrap(),
+            rdata: std::net::IpAddr::from([192, 0, 2, 1]).into(),
+            ttl: 60,
+        };
+        let rows = vec![
+            row.clone().down(),
+            Row::placeholder("wan.lan".parse().unwrap()),
+        ];
+        let sources = BTreeMap::from([(
+            1,
+            Assertion {
+                origin: "app".into(),
+                rows,
+            },
+        )]);
+
+        assert_eq!(Features::default().choose(&sources)[&1].rows, [row]);
+        assert_eq!(*Features::OURS.choose(&sources), sources);
+    }
 
     #[test]
     fn metadata_say_what_a_member_understands() {

@@ -52,6 +52,7 @@ use self::gone::Gone;
 use self::member::Member;
 use self::own::OwnSet;
 use self::statements::Statements;
+use self::votes::Ballots;
 use crate::config::Rules;
 use crate::member::MemberId;
 use crate::wire::Assertion;
@@ -71,6 +72,7 @@ mod send;
 mod serve;
 mod set;
 mod statements;
+mod votes;
 
 pub(crate) use model::Actions;
 pub(crate) use model::LocalChange;
@@ -110,6 +112,8 @@ pub(crate) struct Ledger {
     unshared: (usize, usize),
     /// What members say to publishers.
     statements: Statements,
+    /// What they see of the targets of pools.
+    ballots: Ballots,
     /// Our heartbeat.
     beat: u64,
     /// Whether we said good-bye.
@@ -143,6 +147,7 @@ impl Ledger {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self {
             statements: Statements::new(&me),
+            ballots: Ballots::default(),
             me,
             address: None,
             own: OwnSet::new(&rules),

@@ -7,8 +7,11 @@ use std::sync::PoisonError;
 
 use arc_swap::ArcSwap;
 use portolan_feed::Board;
+use portolan_target::Ballot;
+use portolan_target::Count;
 use thiserror::Error;
 use tokio::sync::Notify;
+use tokio::sync::watch;
 
 use crate::advertise::AdvertiseError;
 use crate::attachment::SharedLayer;
@@ -26,6 +29,10 @@ pub(crate) struct Shared {
     pub(crate) versions: Versions,
     /// What publishers offer, and are told.
     pub(crate) board: Board,
+    /// What this server sees of the targets of pools.
+    pub(crate) ballot: watch::Sender<Ballot>,
+    /// What the others see of them.
+    pub(crate) count: watch::Sender<Count>,
     /// Who there is.
     pub(crate) members: ArcSwap<Vec<Member>>,
 }

@@ -227,6 +227,7 @@ impl ClusterTask {
         let without_seeds = self.settings.borrow().seeds.is_empty();
         self.set_discovery(without_seeds);
         let mut offers = self.shared.board.offers.subscribe();
+        let (mut ballot, mut has_voted) = (self.shared.ballot.subscribe(), true);
         let mut round = Instant::now();
         self.show();
         loop {
@@ -239,6 +240,7 @@ impl ClusterTask {
                 Ok(()) = self.settings.changed() => self.on_settings().await,
                 () = self.wished.changed() => self.stirred = true,
                 Ok(()) = offers.changed() => self.stirred = true,
+                Ok(()) = ballot.changed() => (self.stirred, has_voted) = (true, true),
                 _ = roster.tick() => self.on_roster().await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.joins.recv() => self.on_join(&joined),
@@ -257,6 +259,7 @@ impl ClusterTask {
             }
             if self.stirred && self.shown.elapsed() >= SHOW {
                 self.share_wishes().await;
+                self.share_votes(std::mem::take(&mut has_voted)).await;
                 self.show();
             }
             self.note_start().await;
@@ -332,6 +335,18 @@ impl ClusterTask {
         self.refusals = refusals;
         self.tell_versions(false).await;
         self.follow_address().await;
+    }
+
+    /// Tells others what is seen of targets here, and pools what is seen elsewhere.
+    async fn share_votes(&mut self, has_voted: bool) {
+        let ballot = has_voted.then(|| self.shared.ballot.borrow().clone());
+        let actions = self.ledger.vote(ballot, now());
+        self.perform(actions).await;
+        if let Some(count) = self.ledger.count_votes() {
+            self.shared
+                .count
+                .send_if_modified(|known| std::mem::replace(known, count) != *known);
+        }
     }
 
     /// Makes anew what states are exchanged with and what people are shown.

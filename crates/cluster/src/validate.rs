@@ -19,6 +19,7 @@ const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa
 pub(crate) fn check(row: &Row, zones: &[Name]) -> Result<(), &'static str> {
     check_name(&row.owner)?;
     let subject = match &row.rdata {
+        _ if row.is_placeholder() => &row.owner,
         Rdata::A(address) => check_address(IpAddr::V4(*address)).map(|()| &row.owner)?,
         Rdata::Aaaa(address) => check_address(IpAddr::V6(*address)).map(|()| &row.owner)?,
         Rdata::Cname(target) => check_target(target).map(|()| &row.owner)?,

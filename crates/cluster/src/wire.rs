@@ -20,6 +20,7 @@ use portolan_feed::Offers;
 use portolan_feed::Wanted;
 use portolan_proto::Rdata;
 use portolan_table::Row;
+use portolan_target::Ballot;
 
 use crate::member::MemberId;
 use crate::versions::ZoneVersion;
@@ -73,6 +74,10 @@ pub(crate) enum Message {
     Inquiry(Inquiry),
     /// What a member wants published.
     Statement(Statement),
+    /// Which ballots a member has.
+    Poll(Poll),
+    /// What a member sees of the targets of pools.
+    Votes(Votes),
 }
 
 /// Where a set is: the higher is the newer.
@@ -219,6 +224,28 @@ pub(crate) struct Statement {
     pub(crate) wanted: Arc<Wanted>,
 }
 
+/// Confirms the ballot of a member, and asks for a newer one of the receiver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Poll {
+    /// The member.
+    pub(crate) from: MemberId,
+    /// The version of its ballot.
+    pub(crate) version: u64,
+    /// The version that it has of the receiver's; 0 for none.
+    pub(crate) have: u64,
+}
+
+/// The ballot of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Votes {
+    /// The member.
+    pub(crate) from: MemberId,
+    /// The higher is the newer.
+    pub(crate) version: u64,
+    /// The votes.
+    pub(crate) ballot: Ballot,
+}
+
 /// The kinds, as they stand on the wire.
 mod kind {
     /// [`Delta`](super::Delta).
@@ -239,6 +266,10 @@ mod kind {
     pub(super) const INQUIRY: u8 = 8;
     /// [`Statement`](super::Statement). The same goes for it.
     pub(super) const STATEMENT: u8 = 9;
+    /// [`Poll`](super::Poll). The same goes for it.
+    pub(super) const POLL: u8 = 10;
+    /// [`Votes`](super::Votes). The same goes for it.
+    pub(super) const VOTES: u8 = 11;
 }
 
 /// The kinds of changes, as they stand on the wire.
@@ -249,6 +280,13 @@ mod op {
     pub(super) const REMOVE: u8 = 2;
     /// [`Op::Complete`](super::Op::Complete).
     pub(super) const COMPLETE: u8 = 3;
+}
+
+// === impl Votes ===
+
+impl Votes {
+    /// Octets of a vote: the digest, then 0 for down, 1 for up or 2 for unknown.
+    pub(crate) const OCTETS: usize = 9;
 }
 
 // === impl Assertion ===

@@ -4,6 +4,7 @@ use crate::address::ListenAddress;
 use crate::directive::ServerBlock;
 use crate::directive::console::Console;
 use crate::directive::reload::Reload;
+use crate::directive::wan_address::WanAddress;
 use crate::position::Located;
 
 /// A configuration that has no mistakes.
@@ -17,6 +18,8 @@ pub struct Config {
     /// Where the pages and the API are, and who may read them. From the last block that has
     /// it; it is for the process.
     pub console: Option<Located<Console>>,
+    /// How the public address is found. From the first block that has it; it is for the process.
+    pub wan_address: Option<Located<WanAddress>>,
     /// Where the version is told over HTTP. Default `:8081`; from
     /// `COREDNS_VERSION_PORT`.
     pub version: ListenAddress,

@@ -133,11 +133,15 @@ fn is_equal(one: &Config, other: &Config) -> bool {
             // It is for the process, whichever block has it.
             block.reload = None;
             block.console = None;
+            block.wan_address = None;
             block
         });
         comparable.collect()
     };
-    one.reload == other.reload && one.console == other.console && blocks(one) == blocks(other)
+    one.reload == other.reload
+        && one.console == other.console
+        && one.wan_address == other.wan_address
+        && blocks(one) == blocks(other)
 }
 
 /// A server block without what two forms say in different places, and mean alike.

@@ -37,6 +37,7 @@ pub(crate) mod metadata;
 pub(crate) mod minimal;
 pub(crate) mod multisocket;
 pub(crate) mod nsid;
+pub(crate) mod pool;
 pub(crate) mod prometheus;
 pub(crate) mod proxyproto;
 pub(crate) mod publish;
@@ -54,13 +55,16 @@ pub(crate) mod transfer;
 pub(crate) mod tsig;
 pub(crate) mod unknown_action;
 pub(crate) mod view;
+pub(crate) mod wan_address;
 pub(crate) mod whoami;
 pub(crate) mod zone;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
+use portolan_target::Pool;
 
 use crate::build::Setup;
 use crate::form::Form;
@@ -105,6 +109,7 @@ use traefik_externals::TraefikExternals;
 use transfer::Transfer;
 use tsig::Tsig;
 use view::View;
+use wan_address::WanAddress;
 use zone::MadeZone;
 
 /// What a directive does for queries.
@@ -227,6 +232,8 @@ directives! {
     template: Vec<Located<Template>> => First,
     /// Names from hosts files.
     hosts: Option<Located<Hosts>> => Fixed,
+    /// Names with the addresses that pass health checks.
+    pool: Vec<Located<Arc<Pool>>> => Fixed,
     /// Zone files; of several for a zone the first counts.
     file: Vec<Located<ZoneFile>> => Fixed,
     /// Directories of zone files.
@@ -281,6 +288,8 @@ directives! {
     proxyproto: Option<Located<ProxyProto>> => Setting,
     /// The certificates of encrypted listeners.
     tls: Option<Located<Tls>> => Setting,
+    /// How the public address is found.
+    wan_address: Option<Located<WanAddress>> => Setting,
 }
 
 /// How the directive of this name is written.

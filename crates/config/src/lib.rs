@@ -158,6 +158,7 @@ pub use directive::tsig::Required;
 pub use directive::tsig::Tsig;
 pub use directive::unknown_action::UnknownAction;
 pub use directive::view::View;
+pub use directive::wan_address::WanAddress;
 pub use directive::zone::MadeZone;
 pub use directive::zone::ZoneServer;
 pub use directive::zone::ZoneTimes;

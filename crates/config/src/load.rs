@@ -12,10 +12,12 @@ use crate::diagnostic::Sink;
 use crate::diagnostic::Warning;
 use crate::digest::digest;
 use crate::directive::docker_cluster;
+use crate::directive::pool;
 use crate::directive::publish;
 use crate::directive::tls;
 use crate::directive::transfer;
 use crate::directive::tsig;
+use crate::directive::wan_address;
 use crate::env::Env;
 use crate::habits;
 use crate::key::DEFAULT_PORT;
@@ -129,6 +131,7 @@ fn finish(
     publish::add_from_environment(&mut blocks, options.env, &mut sink);
     overlap::check(&blocks, &mut sink);
     docker_cluster::check_together(&blocks, &mut sink);
+    pool::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);
     publish::check_together(&blocks, &mut sink);
     tls::listeners::check(&blocks, &mut sink);
@@ -137,6 +140,7 @@ fn finish(
     let console = blocks.iter().rev().find_map(|block| block.console.clone());
     let config = Config {
         digest: digest(&raw, &blocks),
+        wan_address: blocks.iter().find_map(|block| block.wan_address.clone()),
         blocks,
         reload,
         console,
@@ -194,6 +198,11 @@ fn warn_about(config: &Config, sink: &mut Sink) {
         let console = block.console.as_ref().map(|it| &it.position);
         let last = config.console.as_ref().map(|it| &it.position);
         warn_of_other("console", console, last, sink);
+        let wan = block.wan_address.as_ref().map(|it| &it.position);
+        match &config.wan_address {
+            Some(first) => warn_of_other("wan-address", wan, Some(&first.position), sink),
+            None => wan_address::warn_of_use(block, sink),
+        }
     }
 }
 

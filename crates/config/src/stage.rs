@@ -218,6 +218,7 @@ impl LocalStage<'_> {
     /// What becomes of unknown names, by samples of those that come here.
     fn describe(&self, samples: &BTreeSet<&Name>) -> String {
         match self.fallthrough {
+            None if self.name == "pool" => "answers for the names of its pools".to_owned(),
             None if self.passes == Passes::Elsewhere => {
                 "answers in the zones that its files are for; other names go on".to_owned()
             }
@@ -248,6 +249,13 @@ impl<'a> Route<'a> {
                 passes: Passes::Reverse,
             });
         }
+        locals.extend(block.pool.first().map(|pool| LocalStage {
+            name: "pool",
+            position: &pool.position,
+            zones: &[],
+            fallthrough: None,
+            passes: Passes::Nothing,
+        }));
         locals.extend(block.file.iter().map(|file| LocalStage {
             name: "file",
             position: &file.position,

@@ -118,6 +118,11 @@ impl Facts {
                 let text = format!("{} {}", self.says_so(""), self.effect());
                 Some(Finding::new("alias", title, text))
             }
+            Known::OtherTypes(types) if types.is_empty() => Some(Finding::new(
+                "other_type",
+                self.answer_title(),
+                "It has no address for now either.",
+            )),
             Known::OtherTypes(types) => {
                 let title = format!("{name} has no {} record.", self.rtype);
                 let text = format!("It has {}, so an empty answer is right.", all(types));
@@ -447,6 +452,7 @@ impl Facts {
 fn kind(owner: &Owner) -> &'static str {
     match &*owner.kind {
         "container" => "container",
+        "pool" => "pool",
         "traefik" => "router",
         _ => "line",
     }
@@ -456,7 +462,7 @@ fn kind(owner: &Owner) -> &'static str {
 fn is_table(directive: &str) -> bool {
     matches!(
         directive,
-        "hosts" | "docker-cluster" | "traefik-externals" | "cache" | "forward"
+        "hosts" | "pool" | "docker-cluster" | "traefik-externals" | "cache" | "forward"
     )
 }
 

@@ -1,5 +1,6 @@
 //! Whether all is well.
 
+mod pools;
 mod problems;
 
 use serde::Deserialize;
@@ -140,6 +141,10 @@ pub struct Health {
     pub zones: Vec<ZoneFacts>,
     /// The publishers, zone by zone.
     pub publishing: Vec<Publishing>,
+    /// The pools that are not as they should be.
+    pub pools: Vec<crate::PoolItem>,
+    /// Whether the servers that tell the public address do not agree.
+    pub lacks_quorum: bool,
 }
 
 /// A member that is away.

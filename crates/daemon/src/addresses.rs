@@ -169,6 +169,13 @@ fn is_link_local(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(v6) if v6.is_unicast_link_local())
 }
 
+/// The address that the data of an A or AAAA record is.
+pub(crate) fn of_rdata(rdata: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
+        .ok()
+}
+
 #[cfg(test)]
 mod tests {
     use portolan_config::Position;

@@ -119,6 +119,13 @@ pub(crate) enum Command {
         #[command(flatten)]
         asker: Asker,
     },
+    /// List the targets of pools, and how they are: exit code 4 if one is down
+    Pools(Asker),
+    /// Show the public address, and who says so: exit code 4 without a quorum
+    Wan(Asker),
+    /// Print the Corefile that does what the flags of another server say
+    #[command(subcommand)]
+    Import(Import),
     /// Tell whether all is well: exit code 3 if no server is there, 4 if something is wrong
     Status(StatusArgs),
     /// Show each second how the server does; `q` ends it
@@ -245,6 +252,49 @@ pub(crate) enum PublishAction {
         #[command(flatten)]
         asker: Asker,
     },
+}
+
+/// The server whose flags are read.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Import {
+    /// Read the flags of a-healthy-dns
+    #[command(name = "a-healthy-dns")]
+    AHealthyDns(HealthyFlags),
+}
+
+/// The flags of a-healthy-dns.
+#[derive(Debug, clap::Args)]
+pub(crate) struct HealthyFlags {
+    /// The zone
+    #[arg(long, value_name = "ZONE")]
+    pub(crate) hosted_zone: String,
+    /// Names within the zone, with their addresses and ports
+    #[arg(long, value_name = "JSON")]
+    pub(crate) zone_resolutions: String,
+    /// The servers of the zone, the primary first
+    #[arg(long, value_name = "JSON")]
+    pub(crate) ns: String,
+    /// Further zones with the same names
+    #[arg(long, value_name = "JSON", default_value = "[]")]
+    pub(crate) alias_zones: String,
+    /// The port to listen on
+    #[arg(long = "port", value_name = "PORT", default_value = "53053")]
+    pub(crate) listen: u16,
+    /// Seconds from one probe to the next
+    #[arg(long, value_name = "SECONDS", default_value = "30")]
+    pub(crate) test_min_interval: u16,
+    /// Seconds that a probe may take
+    #[arg(long, value_name = "SECONDS", default_value = "2")]
+    pub(crate) test_timeout: u16,
+    /// Only `debug` changes something
+    #[arg(long, value_name = "LEVEL")]
+    pub(crate) log_level: Option<String>,
+    /// Not read: a comment says how to make a new key
+    #[arg(long, value_name = "FILE")]
+    pub(crate) priv_key_path: Option<String>,
+    /// Not used
+    #[arg(long, value_name = "ALGORITHM")]
+    pub(crate) priv_key_alg: Option<String>,
 }
 
 /// Which server is watched.

@@ -15,6 +15,7 @@ mod members;
 mod owner;
 mod pages;
 mod parameters;
+mod pools;
 mod publish;
 mod records;
 mod routes;
@@ -31,11 +32,13 @@ mod zones;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portolan_pool::Pools;
 use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_table::is_reverse;
 use portolan_telemetry::metrics::Metrics;
 use portolan_telemetry::readiness::Readiness;
+use portolan_wan::Wan;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -74,6 +77,10 @@ struct Shared {
     caches: Caches,
     /// What tells other servers names.
     publishers: Publishers,
+    /// The pools.
+    pools: Pools,
+    /// The public address.
+    wan: Wan,
     /// Tasks that tell clients what happens.
     tasks: TaskTracker,
     /// Ends them.
@@ -101,6 +108,8 @@ impl Console {
             traffic,
             caches: parts.caches.clone(),
             publishers: parts.publishers.clone(),
+            pools: parts.sources.pools.clone(),
+            wan: parts.sources.wan.clone(),
             tasks: parts.tasks.clone(),
             stop: parts.stop.clone(),
             started: now(),

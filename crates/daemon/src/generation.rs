@@ -11,14 +11,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::Config;
+use portolan_target::WanSettings;
 use portolan_telemetry::errors::ErrorReporter;
 use tokio_util::sync::CancellationToken;
 
 use self::build::Build;
 use self::next::{Lasting, Next};
-use crate::clusters;
 use crate::parts::Parts;
 use crate::source::Source;
+use crate::{clusters, pools, wan};
 
 pub(crate) use self::next::Plan;
 
@@ -98,6 +99,7 @@ impl Generation {
             blocks,
             enabled,
             publishers,
+            wan,
         } = next;
         let before = std::mem::replace(&mut self.lasting, lasting);
         for source in &self.lasting.sources {
@@ -121,6 +123,13 @@ impl Generation {
         parts.caches.replace(caches.collect());
         let sources = self.lasting.sources.iter().map(Source::shown);
         parts.at_work.replace(blocks, sources.collect());
+        pools::hand_over(
+            &self.lasting.sources,
+            &self.lasting.clusters,
+            &parts.sources,
+            &self.stop,
+        );
+        self.find_public_address(wan.as_ref(), parts);
         self.lameduck = lameduck;
         self.reporters = reporters;
         parts.plugin_enabled.reset();
@@ -130,6 +139,20 @@ impl Generation {
                 .with_label_values(&[&*server, &zone, &view, name])
                 .set(1);
         }
+    }
+
+    /// Has the public address found in this way from now on, or not at all.
+    fn find_public_address(&self, settings: Option<&WanSettings>, parts: &Parts) {
+        let wan = &parts.sources.wan;
+        wan.configure(settings, &parts.tasks, &parts.stop);
+        if settings.is_none() {
+            return wan.note_records("", &[]);
+        }
+        let (table, layout) = (Arc::clone(&parts.table), Arc::clone(&parts.at_work.load()));
+        let work = wan::follow(wan.clone(), table, parts.sources.builder.clone(), layout);
+        parts
+            .tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(work));
     }
 
     /// Makes readiness wait for what is new in `next`, which is served from now

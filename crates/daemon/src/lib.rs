@@ -22,6 +22,7 @@ mod dnstap;
 mod flush;
 mod generation;
 mod hooks;
+mod import;
 mod load;
 mod members;
 mod memory;
@@ -30,6 +31,7 @@ mod once;
 mod parts;
 mod pipeline;
 mod place;
+mod pools;
 mod privileges;
 mod publish;
 mod readers;
@@ -46,6 +48,7 @@ mod translate;
 mod turnover;
 mod url;
 mod version;
+mod wan;
 mod yielding;
 mod zones_at_work;
 
@@ -115,6 +118,9 @@ pub fn main() -> ExitCode {
         Some(Command::Records(args)) => tell::records(&cli.options, args),
         Some(Command::Status(args)) => tell::status(&cli.options, args),
         Some(Command::Upstreams { asker }) => tell::upstreams(&cli.options, asker),
+        Some(Command::Pools(asker)) => pools::command(&cli.options, asker),
+        Some(Command::Wan(asker)) => wan::command(&cli.options, asker),
+        Some(Command::Import(from)) => report(import::corefile(from).map(|text| print(&text))),
         Some(Command::Top(args)) => top::top(&cli.options, args),
         Some(Command::Completions { shell }) => {
             print(completions::script(*shell).trim_end());

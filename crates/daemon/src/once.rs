@@ -66,6 +66,21 @@ fn try_publish(options: &Options, args: &PublishArgs) -> anyhow::Result<Ending> 
 /// Runs the cycles, and says how the worst has ended.
 async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyhow::Result<Ending> {
     let mut parts = Parts::new(metrics, &Readiness::default(), &Handle::current())?;
+    if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
+        let mut public = parts.sources.wan.public();
+        parts
+            .sources
+            .wan
+            .configure(Some(&wan.settings), &parts.tasks, &parts.stop);
+        // Names that point to an address that is not found stay as they are.
+        drop(
+            tokio::time::timeout(
+                wan.settings.timeout + RETRY,
+                public.wait_for(|it| !it.is_unknown()),
+            )
+            .await,
+        );
+    }
     let mut worst = None;
     for block in config.blocks.iter().filter(|it| !it.publish.is_empty()) {
         let wishes = match args.withdraw {

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use portolan_certificates::Watcher;
+use portolan_check::Prober;
 use portolan_dnstap::Outputs;
 use portolan_forward as forward;
+use portolan_pool::Pools;
 use portolan_server::{Limits, RefusedClients, Server};
 use portolan_table::{Builder, Table};
 use portolan_telemetry::metrics::Metrics;
 use portolan_telemetry::readiness::Readiness;
+use portolan_wan::Wan;
 use prometheus::{IntGaugeVec, Opts, Registry};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +35,8 @@ pub(crate) struct Parts {
     pub(crate) sources: SourceParts,
     /// The directives that have some.
     pub(crate) directives: Directives,
+    /// The record table.
+    pub(crate) table: Arc<Table>,
     /// The listeners.
     pub(crate) server: Arc<Server>,
     /// Their certificates.
@@ -117,12 +122,26 @@ impl Parts {
         registry.register(Box::new(plugin_enabled.clone()))?;
         let transfers = TransferParts::new(registry)?;
         let copies = transfers.copies();
-        let zones = ZoneOrigins::new(table, builder.clone(), copies, registry, &tasks, &stop)?;
+        let zones = ZoneOrigins::new(
+            Arc::clone(&table),
+            builder.clone(),
+            copies,
+            registry,
+            &tasks,
+            &stop,
+        )?;
+        let wan = Wan::new(portolan_docker::host_addresses, registry);
+        let prober = Prober::new(descriptors, registry, &tasks, &stop);
+        let pools = Pools::new(prober.clone(), wan.public());
+        pools.register(registry)?;
         let caches = Caches::default();
         Ok(Self {
-            publishers: Publishers::new(registry, &caches, &tasks, &stop),
+            publishers: Publishers::new(registry, &caches, &wan, &tasks, &stop),
             sources: SourceParts {
                 builder,
+                wan,
+                prober,
+                pools,
                 network: Network::follow(&tasks, stop.clone()),
                 readiness: Holder {
                     readiness: readiness.clone(),
@@ -132,6 +151,7 @@ impl Parts {
                 stop: stop.clone(),
             },
             directives: Directives::register(registry)?,
+            table,
             server: Arc::new(server),
             certificates: Watcher::new(registry, &tasks, &stop)?,
             dnstap: Outputs::new(registry, &tasks, &stop)?,

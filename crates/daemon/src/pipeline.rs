@@ -12,6 +12,7 @@ mod loadbalance;
 mod local;
 mod minimal;
 mod nsid;
+mod pool;
 mod rewrite;
 mod template;
 mod transfer;
@@ -90,9 +91,10 @@ impl Pipeline {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
+        let pools = pool::finisher(block);
         let zones = around
             .zones
-            .serve(block, local, &around.keys, tasks, stop)
+            .serve(block, local, pools.clone(), &around.keys, tasks, stop)
             .await?;
         let transfers = zones.as_ref().and_then(|zones| {
             let period = (around.begun, stop);
@@ -116,6 +118,7 @@ impl Pipeline {
             minimal::finisher(block).map(for_any),
             header::finisher(block).map(for_any),
             loadbalance::finisher(block, tasks, stop)?.map(for_any),
+            pools.map(for_any),
             dns64::finisher(block, families).map(|finisher| Box::new(finisher) as _),
             nsid::finisher(block).map(for_any),
         ];

@@ -14,6 +14,7 @@ use portolan_feed::{Board, Wanted, Wishes};
 use portolan_publish::{Ending, Families, Provider, Publisher, Reports};
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
+use portolan_wan::Wan;
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -43,6 +44,8 @@ struct Shared {
     families: OnceLock<Option<Families>>,
     /// What upstreams said of names, which is another thing once they are published.
     caches: Caches,
+    /// The public address.
+    wan: Wan,
     /// Those that run.
     running: Mutex<Vec<Running>>,
     /// Ends the gatherers of the configuration in effect.
@@ -124,6 +127,7 @@ impl Publishers {
     pub(crate) fn new(
         registry: &Registry,
         caches: &Caches,
+        wan: &Wan,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Self {
@@ -132,6 +136,7 @@ impl Publishers {
             registry: registry.clone(),
             families: OnceLock::new(),
             caches: caches.clone(),
+            wan: wan.clone(),
             running: Mutex::default(),
             gathering: Mutex::default(),
             tasks: tasks.clone(),
@@ -228,14 +233,25 @@ impl Publishers {
                 .ok()
         });
         let caches = self.0.caches.clone();
-        Some(Publisher::new(
+        let mut publisher = Publisher::new(
             translated(directive),
             provider,
             wishes.listen(),
             self.0.reports.clone(),
             families.clone()?,
             Box::new(move |zone, names| caches.forget(zone, names)),
-        ))
+        );
+        let targets = match &directive.target {
+            Some(config::PublishTarget::Public(targets)) => targets.clone(),
+            _ => Vec::new(),
+        };
+        let (wan, name) = (self.0.wan.clone(), directive.name.clone());
+        publisher.follow_public(
+            wan.public(),
+            targets,
+            Box::new(move |zone, records| wan.note_records(&format!("{name} {zone}"), records)),
+        );
+        Some(publisher)
     }
 
     /// Starts one once those before it are over.

@@ -35,7 +35,7 @@ use crate::privileges::{Belongings, Descent};
 use crate::signals::{Request, Signals};
 use crate::terminal::complain;
 use crate::yielding::Yielding;
-use crate::{clash, flush, members, publish, version};
+use crate::{clash, flush, members, publish, version, wan};
 
 /// How long sources may delay the first answer. What they have not said by
 /// then, they say later.
@@ -181,6 +181,7 @@ impl Supervisor {
             members::route(parts.clusters.clone()),
             flush::route(parts.caches.clone()),
             version::route(),
+            wan::route(parts.sources.wan.clone()),
         ];
         routes.extend(publish::routes(&parts.publishers, &readiness));
         routes.extend(Console::new(&parts, &metrics, &readiness).routes());

@@ -7,6 +7,7 @@ mod host_ips;
 mod hosts;
 mod identity;
 mod layers;
+mod pool;
 mod running;
 mod tellers;
 mod traefik_externals;
@@ -33,6 +34,7 @@ impl Directives {
     pub(crate) fn register(metrics: &Registry) -> anyhow::Result<Self> {
         Ok(Self(vec![
             Box::new(hosts::Hosts::register(metrics)?),
+            Box::new(pool::PoolDirective),
             Box::new(docker_cluster::DockerCluster::register(metrics)?),
             Box::new(traefik_externals::TraefikExternals::register(metrics)?),
         ]))

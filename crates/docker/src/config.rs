@@ -4,8 +4,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_check::Prober;
 use portolan_feed::Wishes;
 use portolan_table::LayerId;
+use portolan_target::Public;
 use portolan_text::Selector;
 use tokio::sync::watch;
 
@@ -56,6 +58,8 @@ pub struct Config {
     /// Where names point unless a container says otherwise: the addresses of
     /// this host, which may change.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
+    /// Whether they are the public ones: then names exist before they are known.
+    pub host_is_public: bool,
     /// Whether names point to the container's own address instead, and in which
     /// networks it is looked for, first one first; none for the one that is its way out.
     pub own_networks: Option<Vec<String>>,
@@ -68,6 +72,12 @@ pub struct Config {
     pub keeps_stopped: bool,
     /// Whether a container with a health check must pass it first.
     pub healthy_only: bool,
+    /// The public address, which may change.
+    pub public: watch::Receiver<Public>,
+    /// Sends the probes that labels ask for.
+    pub prober: Option<Prober>,
+    /// Whether those may go to other hosts.
+    pub checks_anywhere: bool,
     /// Whether addresses get PTR records.
     pub reverse: bool,
     /// How many names one container may have.
@@ -101,11 +111,15 @@ impl Config {
             derived: None,
             only: Vec::new(),
             host_ips: watch::channel(host_ips).1,
+            host_is_public: false,
             own_networks: None,
             ttl: DEFAULT_TTL,
             linger: DEFAULT_LINGER,
             keeps_stopped: false,
             healthy_only: false,
+            public: watch::channel(Public::default()).1,
+            prober: None,
+            checks_anywhere: false,
             reverse: false,
             max_names: DEFAULT_MAX_NAMES,
             reconcile: DEFAULT_RECONCILE,

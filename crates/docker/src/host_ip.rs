@@ -61,6 +61,20 @@ struct Address {
     is_stable: bool,
 }
 
+/// All addresses that this host has now.
+pub fn host_addresses() -> Vec<portolan_target::HostAddress> {
+    let Host { addresses, routed } = Host::read();
+    let addresses = addresses
+        .into_iter()
+        .map(|it| portolan_target::HostAddress {
+            address: it.address,
+            interface: it.interface,
+            is_stable: it.is_stable,
+            is_routed: routed.contains(&it.address),
+        });
+    addresses.collect()
+}
+
 // === impl HostIps ===
 
 impl HostIps {

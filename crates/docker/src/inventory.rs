@@ -449,6 +449,21 @@ impl Inventory {
         alarm.into_iter().chain(others.into_iter().flatten()).min()
     }
 
+    /// The check that a container asks for, and the addresses that the configuration and the
+    /// engine give it.
+    pub(crate) fn check_of(&self, id: &str) -> Option<(&labels::LabelCheck, Vec<IpAddr>)> {
+        let container = self.containers.get(id)?;
+        let check = container.records.as_ref()?.check()?;
+        Some((
+            check,
+            [
+                &self.host_ips,
+                container.addresses.as_deref().unwrap_or_default(),
+            ]
+            .concat(),
+        ))
+    }
+
     /// Until when the rows of a container stay that has lost its process.
     pub(crate) fn lingers_until(&self, id: &str) -> Option<Instant> {
         let container = self.containers.get(id)?;

@@ -8,6 +8,7 @@
 //! family is one more reader.
 
 mod caddy;
+mod check;
 mod misspelt;
 mod publish;
 pub(crate) mod rules;
@@ -22,6 +23,8 @@ use portolan_text::unquoted;
 use portolan_text::words;
 use portolan_traefik::Rule;
 
+use self::check::CHECK_LABEL;
+pub(crate) use self::check::LabelCheck;
 pub(crate) use self::misspelt::Misspelt;
 pub(crate) use self::publish::Published;
 use crate::model::Facts;
@@ -71,6 +74,8 @@ pub(crate) struct Request {
     pub(crate) written: usize,
     /// Where they point, if not to this host.
     pub(crate) target: Option<Target>,
+    /// How the addresses are checked, if they are.
+    pub(crate) check: Option<LabelCheck>,
     /// TTL of the records, if not the common one.
     pub(crate) ttl: Option<u32>,
     /// What other servers are told of it, if they are.
@@ -88,6 +93,8 @@ pub(crate) struct Request {
 pub(crate) enum Target {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
+    /// The public address, perhaps beside others.
+    Public(Vec<portolan_target::Target>),
     /// Another name.
     Alias(Name),
     /// This host.
@@ -167,6 +174,15 @@ pub(crate) fn read(facts: Facts<'_>, wanted: Wanted<'_>) -> Request {
             if matches!(request.target, Some(Target::Alias(_))) {
                 request.misspelt = misspelt::find(text);
             }
+        }
+        if let (Some(text), Some(name)) = (labels.get(CHECK_LABEL), request.names.first()) {
+            let check = match request.target {
+                Some(Target::Alias(_)) => Err("an alias has no address to check"),
+                _ => check::read(text, name),
+            };
+            request.check = check
+                .inspect_err(|reason| request.problems.add(CHECK_LABEL, text, reason))
+                .ok();
         }
         if let Some(text) = labels.get(TTL_LABEL) {
             request.ttl = read_ttl(text, &mut request.problems);
@@ -441,8 +457,16 @@ fn read_target(key: &str, text: &str, problems: &mut Problems) -> Option<Target>
     }
     let reason = match (addresses.as_slice(), names.as_slice()) {
         ([], []) => return None,
-        (some, []) if some.iter().any(IpAddr::is_unspecified) => "no address to point to",
+        (some, _) if some.iter().any(IpAddr::is_unspecified) => "no address to point to",
         (_, []) => return Some(Target::Addresses(addresses)),
+        _ if let Ok(mut targets) = names
+            .iter()
+            .map(|it| it.parse())
+            .collect::<Result<Vec<_>, _>>() =>
+        {
+            targets.extend(addresses.into_iter().map(portolan_target::Target::Fixed));
+            return Some(Target::Public(targets));
+        }
         ([], ["host"]) => return Some(Target::Host),
         ([], ["container"]) => return Some(Target::Own(Vec::new())),
         ([], [name]) if name.starts_with("container:") => {

@@ -15,6 +15,7 @@
 
 #![forbid(unsafe_code)]
 
+mod checks;
 mod client;
 mod config;
 mod details;
@@ -53,6 +54,7 @@ pub use endpoint::Endpoint;
 pub use endpoint::EndpointError;
 pub use host_ip::HostIps;
 pub use host_ip::container_with;
+pub use host_ip::host_addresses;
 pub use labels::MAX_TTL;
 pub use labels::NAMES_LABEL;
 pub use labels::TARGET_LABEL;

@@ -9,6 +9,7 @@ use portolan_proto::Rdata;
 use portolan_table::Row;
 
 use crate::config::Config;
+use crate::labels::LabelCheck;
 use crate::labels::Published;
 use crate::labels::Request;
 use crate::labels::Target;
@@ -25,6 +26,8 @@ pub(crate) struct Records {
     written: u32,
     /// Where they point, if not to this host.
     target: Option<Box<Target>>,
+    /// How the addresses are checked, if they are.
+    check: Option<Box<LabelCheck>>,
     /// TTL, if not the common one.
     ttl: Option<u32>,
     /// What other servers are told, if they are.
@@ -42,12 +45,15 @@ impl Records {
     pub(crate) fn new(request: &Request) -> Self {
         let points = match &request.target {
             Some(Target::Addresses(addresses)) => !addresses.is_empty(),
-            Some(Target::Alias(_) | Target::Host | Target::Own(_)) | None => true,
+            Some(Target::Alias(_) | Target::Host | Target::Own(_) | Target::Public(_)) | None => {
+                true
+            }
         };
         Self {
             names: Names::new(&request.names),
             written: u32::try_from(request.written).unwrap_or(u32::MAX),
             target: request.target.clone().map(Box::new),
+            check: request.check.clone().map(Box::new),
             ttl: request.ttl,
             is_withheld: request.is_withheld,
             has_rows: points && !request.names.is_empty()
@@ -69,7 +75,23 @@ impl Records {
     /// Whether the names may point to this host.
     pub(crate) fn follows_host(&self) -> bool {
         let target = self.target.as_deref();
-        matches!(target, None | Some(Target::Host | Target::Own(_)))
+        matches!(
+            target,
+            None | Some(Target::Host | Target::Own(_) | Target::Public(_))
+        )
+    }
+
+    /// How the addresses are checked, if they are.
+    pub(crate) fn check(&self) -> Option<&LabelCheck> {
+        self.check.as_deref()
+    }
+
+    /// What stands in the place of this host's addresses, if the label names the public one.
+    pub(crate) fn public(&self, config: &Config) -> Option<Vec<IpAddr>> {
+        match self.target.as_deref() {
+            Some(Target::Public(targets)) => Some(config.public.borrow().resolve(targets)),
+            _ => None,
+        }
     }
 
     /// The network that the container's label asks for, if it does.
@@ -145,7 +167,9 @@ impl Records {
                     addresses.iter().copied().map(Rdata::from).collect()
                 }
                 Some(Target::Alias(name)) => vec![Rdata::Cname(name.clone())],
-                Some(Target::Host | Target::Own(_)) | None => self.data(host_ips),
+                Some(Target::Host | Target::Own(_) | Target::Public(_)) | None => {
+                    self.data(host_ips)
+                }
             };
             let is_asked_for = |data: &Rdata| record.rtype.is_none_or(|it| it == data.rtype());
             Wish {
@@ -196,7 +220,7 @@ impl Records {
         match self.target.as_deref() {
             Some(Target::Alias(_)) => &[],
             Some(Target::Addresses(addresses)) => addresses,
-            Some(Target::Host | Target::Own(_)) | None => host_ips,
+            Some(Target::Host | Target::Own(_) | Target::Public(_)) | None => host_ips,
         }
     }
 
@@ -209,6 +233,9 @@ impl Records {
     ) -> Vec<Row> {
         let ttl = self.ttl.unwrap_or(config.ttl);
         let data = self.data(host_ips);
+        if data.is_empty() && (config.host_is_public || self.public(config).is_some()) {
+            return names().map(Row::placeholder).collect();
+        }
         let mut rows = Vec::with_capacity(names().count() * data.len());
         for owner in names() {
             rows.extend(data.iter().map(|rdata| Row {

@@ -126,7 +126,8 @@ impl Watcher {
                     let actions = self.inventory.handle_timeout(now());
                     self.obey(actions, &mut lists, &mut inspections).await?;
                 }
-                host_ips = changed(&mut self.host_ips) => {
+                changes = self.checks.changed() => self.send_checked(changes).await?,
+                host_ips = changed(&mut self.host_ips, &mut self.public) => {
                     let actions = self.inventory.handle_host_ips(host_ips);
                     self.obey(actions, &mut lists, &mut inspections).await?;
                 }
@@ -269,7 +270,8 @@ impl Watcher {
     ) -> Result<(), End> {
         self.outlet.wish(&mut actions.wishes);
         if !self.was_synced {
-            let changes = std::mem::take(&mut actions.changes);
+            let mut changes = std::mem::take(&mut actions.changes);
+            self.checks.pass(&mut changes, &self.inventory);
             tokio::select! {
                 biased;
                 () = self.cancel.cancelled() => return Err(End::Stopped),

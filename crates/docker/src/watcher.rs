@@ -12,11 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use portolan_table::Change;
+use portolan_target::Public;
 use portolan_transport::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::checks::Checks;
 use crate::config::Config;
 use crate::error::Error;
 use crate::inventory::Inventory;
@@ -49,6 +52,10 @@ pub(crate) struct Watcher {
     pub(crate) config: Arc<Config>,
     /// The addresses of this host.
     pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
+    /// The public address.
+    pub(crate) public: watch::Receiver<Public>,
+    /// The health checks of containers.
+    pub(crate) checks: Checks,
     /// Decides.
     pub(crate) inventory: Inventory,
     /// Where decisions leave.
@@ -98,6 +105,8 @@ impl Watcher {
         Self {
             questions,
             host_ips: config.host_ips.clone(),
+            public: config.public.clone(),
+            checks: Checks::new(&config),
             inventory: Inventory::new(Arc::clone(&config)),
             config,
             outlet,
@@ -216,7 +225,8 @@ impl Watcher {
                     self.outlet.tell(self.inventory.news(actions.notices), false);
                     self.outlet.gauge(false, &self.inventory);
                 }
-                host_ips = changed(&mut self.host_ips) => {
+                changes = self.checks.changed() => self.send_checked(changes).await?,
+                host_ips = changed(&mut self.host_ips, &mut self.public) => {
                     let mut actions = self.inventory.handle_host_ips(host_ips);
                     self.outlet.wish(&mut actions.wishes);
                     self.send(actions.changes).await?;
@@ -228,7 +238,13 @@ impl Watcher {
     }
 
     /// Hands changes to the table.
-    pub(crate) async fn send(&self, changes: Vec<portolan_table::Change>) -> Result<(), End> {
+    pub(crate) async fn send(&mut self, mut changes: Vec<Change>) -> Result<(), End> {
+        self.checks.pass(&mut changes, &self.inventory);
+        self.send_checked(changes).await
+    }
+
+    /// Hands changes to the table in which what is down is marked.
+    pub(crate) async fn send_checked(&self, changes: Vec<Change>) -> Result<(), End> {
         tokio::select! {
             biased;
             () = self.cancel.cancelled() => Err(End::Stopped),
@@ -257,9 +273,14 @@ pub(crate) fn now() -> Instant {
 }
 
 /// Waits for other addresses; for ever if there will be none. Cancel safe.
-pub(crate) async fn changed(host_ips: &mut watch::Receiver<Vec<IpAddr>>) -> Vec<IpAddr> {
-    if host_ips.changed().await.is_err() {
-        return std::future::pending().await;
+pub(crate) async fn changed(
+    host_ips: &mut watch::Receiver<Vec<IpAddr>>,
+    public: &mut watch::Receiver<Public>,
+) -> Vec<IpAddr> {
+    tokio::select! {
+        Ok(()) = host_ips.changed() => {}
+        Ok(()) = public.changed() => {}
+        else => std::future::pending().await,
     }
     host_ips.borrow_and_update().clone()
 }

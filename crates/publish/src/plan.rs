@@ -30,6 +30,7 @@ use crate::mark::Places;
 use crate::mark::Seal;
 
 pub use goal::Target;
+pub(crate) use goal::values;
 pub use networks::Network;
 pub use networks::Networks;
 pub(crate) use reverse::add_pointers;

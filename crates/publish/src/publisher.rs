@@ -1,6 +1,7 @@
 //! The loop that keeps zones as sources want them.
 
 mod once;
+mod public;
 mod reconcile;
 mod tell;
 mod turns;
@@ -35,6 +36,7 @@ use crate::schedule::Schedule;
 
 pub use once::Ending;
 
+use public::PublicAddress;
 use turns::Seat;
 
 /// What a publisher does.
@@ -68,6 +70,8 @@ pub struct Publisher<P> {
     search: Option<ZoneState>,
     /// Its place in a cluster.
     seat: Option<Seat>,
+    /// How it follows the public address.
+    public: Option<PublicAddress>,
     /// What it last heard of the other members.
     others: Others,
     /// Whether it ends after one cycle.
@@ -136,6 +140,7 @@ impl<P: Provider> Publisher<P> {
             zones: config.zones.iter().map(zone).collect(),
             search: config.zones.is_empty().then(|| zone(&Name::root())),
             seat: None,
+            public: None,
             others: Others::default(),
             is_once: false,
             is_withdrawing: false,
@@ -186,6 +191,7 @@ impl<P: Provider> Publisher<P> {
                     }
                 }
                 others = Seat::changed(&mut self.seat) => self.hear(others),
+                () = PublicAddress::changed(&mut self.public) => self.on_public(),
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.look().await,
             }
         }
@@ -239,6 +245,12 @@ impl<P: Provider> Publisher<P> {
         let waiting = waiting(&wanted, &self.config.name);
         let result = self.reconcile(zone, &wishes, &waiting).await;
         self.provider.rest();
+        if result.is_err() || !self.config.is_dry_run {
+            let kept = result.as_ref().ok().map(|cycle| &cycle.kept);
+            self.note_public(&zone.apex, &wishes, &|name| {
+                public::after_changes(kept, name)
+            });
+        }
         let now = Instant::now();
         let publisher = &*self.config.name;
         let seconds = (now - begin).as_secs_f64();

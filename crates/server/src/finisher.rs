@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_proto::Flags;
 use portolan_proto::Message;
+use portolan_proto::Reply;
 
 use crate::Request;
 use crate::Rewritten;
@@ -13,6 +14,10 @@ use crate::Rewritten;
 pub trait Finisher: fmt::Debug + Send + Sync {
     /// Changes a response.
     fn finish(&self, _: &Request<'_>, _: &mut Message) {}
+
+    /// Leaves records out of what a zone answers. A signature covers a whole RRset, so for
+    /// clients that ask for signatures this cannot wait for [`finish`](Self::finish).
+    fn choose(&self, _: &Request<'_>, _: &mut Reply) {}
 
     /// Whether it may ask another question because of the response.
     fn may_follow_up(&self, _: &Request<'_>) -> bool {

@@ -1,5 +1,7 @@
 //! The `file` and `auto` directives: answers from zones.
 
+use std::sync::Arc;
+
 use portolan_proto::Class;
 use portolan_proto::Ede;
 use portolan_proto::Name;
@@ -15,6 +17,7 @@ use portolan_zone::dnssec::add_signatures;
 use prometheus::IntCounter;
 
 use crate::Fallthrough;
+use crate::Finisher;
 use crate::Networks;
 use crate::Onward;
 use crate::Request;
@@ -31,6 +34,8 @@ use crate::clock::signature_time;
 pub struct ZoneStage {
     /// The directive that the zones are of.
     plugin: &'static str,
+    /// What chooses among the addresses of pools.
+    chooser: Option<Arc<dyn Finisher>>,
     /// The zones.
     zones: ServedZones,
     /// By apex, which names that do not exist go on.
@@ -64,6 +69,7 @@ impl ZoneStage {
     ) -> Self {
         Self {
             plugin,
+            chooser: None,
             zones,
             fallthrough,
             signing: None,
@@ -84,6 +90,12 @@ impl ZoneStage {
         let mut fallthrough = self.fallthrough.iter();
         let found = soa.and_then(|soa| fallthrough.find(|(apex, _)| *apex == soa.owner));
         found.is_some_and(|(_, fallthrough)| fallthrough.covers(&request.query.qname))
+    }
+
+    /// The same with what chooses among the addresses of pools.
+    #[must_use]
+    pub fn choosing(self, chooser: Option<Arc<dyn Finisher>>) -> Self {
+        Self { chooser, ..self }
     }
 }
 
@@ -111,7 +123,10 @@ impl Stage for ZoneStage {
             return Said::Next;
         }
         let zones = self.zones.now();
-        let answer = zones.answer(&query.qname.to_name(), query.qtype, query.dnssec_ok());
+        let mut answer = zones.answer(&query.qname.to_name(), query.qtype, query.dnssec_ok());
+        if let (Some(chooser), Some(answer)) = (&self.chooser, &mut answer) {
+            chooser.choose(request, &mut answer.reply);
+        }
         let Some(Answer {
             mut reply,
             end,

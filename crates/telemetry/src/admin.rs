@@ -96,6 +96,8 @@ pub enum Serves {
     Metrics,
     /// The pages and the API, by routes that are handed in.
     Console,
+    /// The public address, by a route that is handed in.
+    PublicAddress,
     /// The version, by a route that is handed in. The server does without it: an
     /// address where only this is found may stay closed.
     Version,

@@ -38,6 +38,8 @@ impl Ledger {
             Ok(Message::Restarted(restarted)) => {
                 self.on_restarted(restarted, octets, now, &mut actions);
             }
+            Ok(Message::Poll(poll)) => self.on_poll(&poll, now, &mut actions),
+            Ok(Message::Votes(votes)) => self.on_votes(votes, now),
             Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
             Ok(Message::Inquiry(inquiry)) => self.on_inquiry(&inquiry, now, &mut actions),
             Ok(Message::Statement(statement)) => self.on_statement(statement, &mut actions),

@@ -18,6 +18,7 @@ use proptest::test_runner::RngSeed;
 use self::history::History;
 use self::history::Step;
 use self::history::Weather;
+use self::votes::Voting;
 use self::world::Flaw;
 use self::world::World;
 
@@ -26,6 +27,7 @@ mod history;
 mod membership;
 mod network;
 mod process;
+mod votes;
 mod world;
 
 proptest! {
@@ -78,6 +80,37 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(cases(0.5))]
+
+    #[test]
+    fn a_broken_link_withdraws_nothing_that_lives(
+        history in history::histories(3..=5, 14),
+        first_old in 2..=5_usize,
+        death in 0..20_000_u64,
+    ) {
+        let outcome = run_with_votes(&history, first_old, death);
+        prop_assert!(outcome.is_ok(), "{}", outcome.unwrap_err());
+    }
+}
+
+#[test]
+fn the_vote_of_a_member_that_is_heard_of_only_through_others_lapses() {
+    let history = History {
+        seed: 1,
+        hosts: 3,
+        weather: Weather {
+            latency: 5,
+            loss: 0,
+            doubled: 0,
+            lost_events: 0,
+        },
+        dead_hold: 0,
+        steps: vec![(7_000, Step::Unplug(1, 2)), (40_000, Step::Heal)],
+    };
+    assert_eq!(run_with_votes(&history, 3, 9_000), Ok(()));
+}
+
 #[test]
 fn who_wrongly_finds_a_restarted_member_dead_may_miss_it() {
     // That happens if word of the death is heard, and word of the return is lost: with
@@ -112,6 +145,17 @@ fn the_checks_see_a_protocol_that_is_broken() {
 /// Plays a history by the protocol.
 fn run(history: &History) -> Result<(), String> {
     World::new(history, None).play()
+}
+
+/// Plays a history in which members vote.
+fn run_with_votes(history: &History, first_old: usize, death: u64) -> Result<(), String> {
+    let mut world = World::new(history, None);
+    world.voting = Some(Voting {
+        first_old,
+        death,
+        ..Voting::default()
+    });
+    world.play()
 }
 
 /// Whether one of some histories goes wrong with a flaw.

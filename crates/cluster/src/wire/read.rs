@@ -13,6 +13,8 @@ use portolan_proto::Rdata;
 use portolan_table::Caption;
 use portolan_table::Row;
 use portolan_table::Source;
+use portolan_target::Ballot;
+use portolan_target::MAX_VOTES;
 
 use super::Assertion;
 use super::Bye;
@@ -28,11 +30,13 @@ use super::MAX_VERSION;
 use super::Message;
 use super::Op;
 use super::PROTOCOL;
+use super::Poll;
 use super::Pull;
 use super::Restarted;
 use super::Snapshot;
 use super::Stamp;
 use super::Statement;
+use super::Votes;
 use super::WireError;
 use super::Zones;
 use super::kind;
@@ -98,6 +102,8 @@ impl Message {
             kind::ZONES => Self::Zones(reader.zones()?),
             kind::INQUIRY => Self::Inquiry(reader.inquiry()?),
             kind::STATEMENT => Self::Statement(reader.statement()?),
+            kind::POLL => Self::Poll(reader.poll()?),
+            kind::VOTES => Self::Votes(reader.votes()?),
             _ => return Err(WireError::Kind),
         };
         if reader.rest.is_empty() {
@@ -151,7 +157,7 @@ impl<'a> Reader<'a> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if self.octet()? <= kind::STATEMENT {
+        if self.octet()? <= kind::VOTES {
             return Err(WireError::Kind);
         }
         let length = self.count(1, usize::MAX)?;
@@ -411,6 +417,38 @@ impl<'a> Reader<'a> {
                 2 => Ground::Derived,
                 _ => return Err(WireError::Number),
             },
+        })
+    }
+
+    /// A poll, after its kind.
+    fn poll(&mut self) -> Result<Poll, WireError> {
+        self.length()?;
+        Ok(Poll {
+            from: self.member()?,
+            version: self.number_to(MAX_VERSION)?,
+            have: self.number_to(MAX_VERSION)?,
+        })
+    }
+
+    /// A ballot, after its kind.
+    fn votes(&mut self) -> Result<Votes, WireError> {
+        self.length()?;
+        let (from, version) = (self.member()?, self.number_to(MAX_VERSION)?);
+        let mut ballot = Ballot::new();
+        for _ in 0..self.count(Votes::OCTETS, MAX_VOTES)? {
+            let (target, vote) = (u64::from_be_bytes(self.array()?), self.number_to(2)?);
+            if ballot
+                .last_key_value()
+                .is_some_and(|(last, _)| *last >= target)
+            {
+                return Err(WireError::Number);
+            }
+            ballot.insert(target, (vote < 2).then_some(vote == 1));
+        }
+        Ok(Votes {
+            from,
+            version,
+            ballot,
         })
     }
 

@@ -113,6 +113,24 @@ impl Message {
                 with_length(kind::INQUIRY, &fields)
             }
             Self::Statement(statement) => write_statement(statement),
+            Self::Poll(poll) => {
+                let mut fields = Vec::new();
+                write_member(&mut fields, &poll.from);
+                write_number(&mut fields, poll.version);
+                write_number(&mut fields, poll.have);
+                with_length(kind::POLL, &fields)
+            }
+            Self::Votes(votes) => {
+                let mut fields = Vec::new();
+                write_member(&mut fields, &votes.from);
+                write_number(&mut fields, votes.version);
+                write_count(&mut fields, votes.ballot.len());
+                for (target, vote) in &votes.ballot {
+                    fields.extend_from_slice(&target.to_be_bytes());
+                    fields.push(vote.map_or(2, u8::from));
+                }
+                with_length(kind::VOTES, &fields)
+            }
         };
         out.into()
     }

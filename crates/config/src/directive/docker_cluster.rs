@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_proto::Name;
+use portolan_target::Target;
 use portolan_text::Pattern;
 use portolan_text::Selector;
 
@@ -47,6 +48,7 @@ pub(crate) const FORM: Form = Form::new("docker-cluster").properties(&[
     Property::word("ttl SECONDS"),
     Property::word("linger DURATION|until-removed"),
     Property::flag("healthy_only"),
+    Property::word("label_checks local|any"),
     Property::flag("no_reverse"),
     Property::word("negative_ttl SECONDS"),
     Property::zones("localise_queries [NETWORK...]"),
@@ -121,6 +123,8 @@ pub struct DockerCluster {
     pub keeps_stopped: bool,
     /// Whether a container with a health check must be healthy. Default no.
     pub healthy_only: bool,
+    /// Whether labels may have addresses of other hosts checked. Default no.
+    pub checks_anywhere: bool,
     /// Whether addresses answer with their names (PTR). Default yes.
     pub reverse: bool,
     /// TTL of a negative answer in seconds. Default 30.
@@ -148,6 +152,8 @@ pub struct DockerEndpoint(String);
 pub struct HostAddresses {
     /// Addresses as given, of either family.
     pub addresses: Vec<IpAddr>,
+    /// Words for the public address among them.
+    pub public: Vec<Target>,
     /// Whether the address of the default route is found out and added: when
     /// none is given, or `0.0.0.0` is.
     pub detect: bool,
@@ -189,6 +195,7 @@ impl HostAddresses {
     pub(crate) fn detected() -> Self {
         Self {
             addresses: Vec::new(),
+            public: Vec::new(),
             detect: true,
         }
     }
@@ -197,17 +204,22 @@ impl HostAddresses {
     pub(crate) fn parse<'t>(texts: impl IntoIterator<Item = &'t str>) -> Result<Self, &'t str> {
         let mut host = Self {
             addresses: Vec::new(),
+            public: Vec::new(),
             detect: false,
         };
         for text in texts {
-            let address: IpAddr = text.parse().map_err(|_| text)?;
+            let target = text.parse().map_err(|_| text)?;
+            let Target::Fixed(address) = target else {
+                host.public.push(target);
+                continue;
+            };
             if address.is_unspecified() {
                 host.detect = true;
             } else if !host.addresses.contains(&address) {
                 host.addresses.push(address);
             }
         }
-        host.detect |= host.addresses.is_empty();
+        host.detect |= host.addresses.is_empty() && host.public.is_empty();
         Ok(host)
     }
 }
@@ -235,6 +247,7 @@ pub(crate) fn setup(
         linger: DEFAULT_LINGER,
         keeps_stopped: false,
         healthy_only: false,
+        checks_anywhere: false,
         reverse: true,
         negative_ttl: 30,
         localise_queries: None,
@@ -319,6 +332,17 @@ fn read_property(words: &mut Words<'_>, docker: &mut DockerCluster) -> Result<()
             };
         }
         "traefik_labels" => docker.traefik_labels = true,
+        "label_checks" => {
+            docker.checks_anywhere = match words.expect()?.text.as_str() {
+                "any" => true,
+                "local" => false,
+                other => {
+                    return Err(
+                        words.error(format!("invalid label_checks: {other} (local or any)"))
+                    );
+                }
+            };
+        }
         "no_reverse" => docker.reverse = false,
         "negative_ttl" => docker.negative_ttl = words.count("negative_ttl")?,
         "localise_queries" => docker.localise_queries = Some(networks(words)?),

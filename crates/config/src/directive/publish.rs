@@ -225,6 +225,8 @@ pub enum PublishNetwork {
 pub enum PublishTarget {
     /// These addresses.
     Addresses(Vec<IpAddr>),
+    /// The public address, perhaps beside others.
+    Public(Vec<portolan_target::Target>),
     /// An alias of this name.
     Alias(Name),
 }
@@ -533,8 +535,9 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         }
     }
     for block in blocks {
-        let has_files =
-            block.hosts.is_some() || block.traefik_externals.iter().any(|it| it.enabled);
+        let has_files = block.hosts.is_some()
+            || !block.pool.is_empty()
+            || block.traefik_externals.iter().any(|it| it.enabled);
         let Some(publish) = block.publish.iter().find(|it| !(it.all_names && has_files)) else {
             continue;
         };

@@ -38,6 +38,8 @@ fn a_block_answers_if_a_stage_of_it_does() {
     for name in alone.filter(|name| !matches!(*name, "publish" | "dnssec")) {
         let arguments = match name {
             "bind" => "127.0.0.1",
+            "pool" => "a.org {\n target 192.0.2.1\n }",
+            "wan-address" => "{\n interface eth0\n }",
             "forward" => ". 192.0.2.1",
             "rewrite" => "type A AAAA",
             "template" => "IN A",

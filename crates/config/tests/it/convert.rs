@@ -18,7 +18,7 @@ fn env(name: &str) -> Option<String> {
     let value = match name {
         "UPSTREAMS" => "192.0.2.53 192.0.2.54",
         "TTL" => "60",
-        "SECRET" | "CF_API_TOKEN" => "do-not-tell",
+        "SECRET" | "CF_API_TOKEN" | "GANDI_PAT" => "do-not-tell",
         _ => return None,
     };
     Some(value.to_owned())

@@ -18,6 +18,7 @@ mod keys;
 mod long_words;
 mod never_panics;
 mod pipeline;
+mod pools;
 mod publish;
 mod secrets;
 mod support;

@@ -108,10 +108,6 @@ fn mistakes_have_their_place_and_a_remedy() {
             &["Corefile:6:1", "is for cloudflare, not for rfc2136"],
         ),
         (
-            &format!("{good}target wan"),
-            &["Corefile:6:8", "is not supported"],
-        ),
-        (
             &format!("{good}ownr x"),
             &["Corefile:6:1", "did you mean 'owner'?"],
         ),

@@ -260,6 +260,8 @@ impl RowLine {
             Some("delegated") => "hidden: the zone delegates it".to_owned(),
             Some("signed_zone") => "hidden: the zone was signed elsewhere".to_owned(),
             Some("zone_missing") => "hidden: the zone is missing".to_owned(),
+            Some("check_fails") => "hidden: its check fails".to_owned(),
+            Some("no_address") => "stands for no address".to_owned(),
             Some("too_many") => "hidden: there are too many".to_owned(),
             Some("down") => "hidden: its container does not run".to_owned(),
             Some(reason) => format!("hidden: {reason}"),

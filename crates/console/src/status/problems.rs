@@ -23,6 +23,9 @@ impl Health {
         problems.extend(self.missing_zones());
         problems.extend(self.unsigned_zone());
         problems.extend(self.failed_answers());
+        problems.extend(self.dead_pools());
+        problems.extend(self.weak_pools());
+        problems.extend(self.public_address());
         problems.extend(self.warnings());
         problems.extend(self.unpublished());
         problems.extend(self.bad_input());
@@ -286,7 +289,13 @@ impl Health {
 
 impl Problem {
     /// A problem that began nobody knows when.
-    fn new(code: &str, severity: &str, title: String, text: String, remedy: String) -> Self {
+    pub(super) fn new(
+        code: &str,
+        severity: &str,
+        title: String,
+        text: String,
+        remedy: String,
+    ) -> Self {
         Self {
             code: code.to_owned(),
             severity: severity.to_owned(),

@@ -69,6 +69,7 @@ impl Console {
             publications: self.0.publishers.explain(name),
             steps: steps::steps(&gathered, &trace),
         };
+        let told = super::pools::explain(told, &gathered, &trace);
         Ok(match self.signature(&trace, &inquiry) {
             Some(written) => told.unsigned(&written),
             None => told,

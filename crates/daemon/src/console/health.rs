@@ -57,6 +57,7 @@ impl Console {
         let expired = expiry.iter().filter(|(_, seconds)| *seconds == 0);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let bad_lines = bad_lines.iter().filter(|(_, lines)| *lines > 0);
+        let [wan4, wan6] = shared.wan.families();
         let health = Health {
             host: self.host(),
             is_stopping: readiness == Readiness::ShuttingDown,
@@ -87,6 +88,8 @@ impl Console {
             expired_certificates: expired.map(|(name, _)| name.clone()).collect(),
             zones: zones::all(&layout),
             publishing: shared.publishers.summaries(),
+            pools: self.degraded_pools(),
+            lacks_quorum: wan4.is_troubled(&wan6) || wan6.is_troubled(&wan4),
             members_away: self.absent(&members),
             name_clashes: clashes(&members),
             ..shared.traffic.health(&minute)

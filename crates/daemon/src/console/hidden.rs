@@ -61,6 +61,8 @@ fn in_layer(row: &Explanation) -> Option<&'static str> {
     row.hidden.map(|reason| match reason {
         Reason::CnameBesideOtherData => "beside_other_data",
         Reason::SeveralCnames => "several_aliases",
+        Reason::Down => "check_fails",
+        Reason::NoAddress => "no_address",
         Reason::RrsetFull => "too_many",
         // What else there may be is about containers that do not run.
         _ => "down",

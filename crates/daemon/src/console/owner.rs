@@ -16,6 +16,11 @@ pub(super) fn owner(source: &Source, host: &str) -> Owner {
             file: Some(path.to_string()),
             ..here
         },
+        Source::Pool(name) => Owner {
+            kind: "pool".to_owned(),
+            name: Some(name.to_string()),
+            ..here
+        },
         Source::TraefikFile(path) => Owner {
             kind: "traefik".to_owned(),
             file: Some(path.to_string()),

@@ -60,6 +60,14 @@ impl Console {
             told("/api/v1/upstreams", |console, request| {
                 Box::pin(ready(respond(console.upstreams(&request.query))))
             }),
+            told("/api/v1/pools", |console, request| {
+                Box::pin(ready(respond(console.pools(&request.query))))
+            }),
+            told("/api/v1/wan", |console, request| {
+                let told =
+                    parameters::none(&request.query).map(|()| crate::wan::document(&console.0.wan));
+                Box::pin(ready(respond(told)))
+            }),
             told("/api/v1/publish", |console, request| {
                 Box::pin(ready(respond(console.published(&request.query))))
             }),

@@ -38,7 +38,7 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
     let mut is_over = false;
     for (name, written) in &block.stages {
         let said = match *name {
-            "hosts" | "docker-cluster" | "traefik-externals" => {
+            "hosts" | "pool" | "docker-cluster" | "traefik-externals" => {
                 local(gathered, trace, block, name, is_over)
             }
             _ if has_zones(name) => zone(gathered, trace, written, is_over),
@@ -68,7 +68,9 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
         };
         is_over |= matches!(said.0, "answers" | "decides");
         let rows = match *name {
-            "hosts" | "docker-cluster" | "traefik-externals" => rows(gathered, trace, block, name),
+            "hosts" | "pool" | "docker-cluster" | "traefik-externals" => {
+                rows(gathered, trace, block, name)
+            }
             _ => Vec::new(),
         };
         steps.push(Step {

@@ -79,7 +79,7 @@ impl Witnesses {
                         });
                     }
                 }
-                Tellers::None => {}
+                Tellers::None | Tellers::Pools(_) => {}
             }
         }
         let tellers = layout.sources.iter();

@@ -65,6 +65,7 @@ impl<'a> Build<'a> {
             self.add_block(&block.value).await?;
         }
         self.add_console(config);
+        self.add_wan(config);
         // Joyride tells its version where it serves names of containers.
         if config
             .blocks
@@ -247,6 +248,28 @@ impl<'a> Build<'a> {
             serves: Serves::Console,
         });
         plan.endpoints.extend(endpoints);
+    }
+
+    /// Adds the public address, and `/raw` at every `health` address and at its own.
+    fn add_wan(&mut self, config: &Config) {
+        let Some(wan) = &config.wan_address else {
+            return;
+        };
+        self.next.wan = Some(wan.settings.clone());
+        let plan = &mut self.next.plan;
+        if let Some(address) = &wan.endpoint {
+            plan.askers
+                .endpoint(&address.to_string(), Place::of("wan-address", wan));
+        }
+        let health = config
+            .blocks
+            .iter()
+            .filter_map(|block| Some(&block.health.as_ref()?.address));
+        plan.endpoints
+            .extend(health.chain(&wan.endpoint).map(|address| Endpoint {
+                addr: address.to_string(),
+                serves: Serves::PublicAddress,
+            }));
     }
 
     /// The `errors` directive of a block, at work.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 use portolan_server::{ListenAddr, Routing};
+use portolan_target::WanSettings;
 use portolan_telemetry::admin::Endpoint;
 use portolan_telemetry::errors::ErrorReporter;
 use portolan_telemetry::readiness::Monitor;
@@ -52,6 +53,8 @@ pub(crate) struct Next {
     pub(super) enabled: BTreeSet<([String; 3], &'static str)>,
     /// Its publishers.
     pub(super) publishers: Vec<Planned>,
+    /// How it finds the public address.
+    pub(super) wan: Option<WanSettings>,
 }
 
 /// What is to be listened on.
@@ -85,6 +88,7 @@ impl Next {
             blocks: Vec::new(),
             enabled: BTreeSet::new(),
             publishers: Vec::new(),
+            wan: None,
         }
     }
 }

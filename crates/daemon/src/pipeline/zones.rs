@@ -41,6 +41,8 @@ use crate::readiness::Holder;
 use crate::zones_at_work::ZonesAtWork;
 
 pub(crate) use self::files::check;
+pub(super) use self::made::aliases;
+pub(super) use self::names::moved;
 
 /// What keeps zones true to where they come from, whatever the configuration in effect.
 pub(crate) struct ZoneOrigins {
@@ -145,6 +147,7 @@ impl ZoneOrigins {
         &self,
         block: &ServerBlock,
         local: LocalNames<'_>,
+        pools: Option<Arc<dyn portolan_server::Finisher>>,
         keys: &Keys,
         tasks: &TaskTracker,
         stop: &CancellationToken,
@@ -168,7 +171,7 @@ impl ZoneOrigins {
                 .collect(),
         };
         let layers = local.layers.to_vec();
-        let names = Names::new(Arc::clone(&self.table), layers, made::aliases(block));
+        let names = Names::new(Arc::clone(&self.table), layers, aliases(block));
         let keys = block.keys.iter().map(|key| format!("{:?}", key.value));
         let numbers = self.numbers.of(keys.collect(), !block.transfer.is_empty());
         let families = self.families.of_block(block)?;
@@ -201,7 +204,11 @@ impl ZoneOrigins {
             stop,
         )
         .await;
-        let stage = Arc::new(ZoneStage::new(plugin, served, fallthrough).signing(signing));
+        let stage = Arc::new(
+            ZoneStage::new(plugin, served, fallthrough)
+                .choosing(pools)
+                .signing(signing),
+        );
         Ok(Some(BlockZones {
             transferred,
             always_whole,

@@ -81,6 +81,7 @@ fn settings(from: &config::Publish) -> Settings {
         },
         target: from.target.as_ref().map(|target| match target {
             config::PublishTarget::Addresses(addresses) => Target::Addresses(addresses.clone()),
+            config::PublishTarget::Public(_) => Target::Addresses(Vec::new()),
             config::PublishTarget::Alias(name) => Target::Alias(name.clone()),
         }),
         ttl: from.ttl,

@@ -1,7 +1,10 @@
 //! What sources are started with.
 
+use portolan_check::Prober;
 use portolan_feed::Feed;
+use portolan_pool::Pools;
 use portolan_table::{LayerId, LayerOptions, WildcardDepth};
+use portolan_wan::Wan;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -16,6 +19,12 @@ pub(crate) struct SourceParts {
     pub(crate) builder: BuilderHandle,
     /// The network of this host.
     pub(crate) network: Network,
+    /// Its public address.
+    pub(crate) wan: Wan,
+    /// Sends the probes of health checks.
+    pub(crate) prober: Prober,
+    /// The pools.
+    pub(crate) pools: Pools,
     /// Makes `/ready` wait.
     pub(crate) readiness: Holder,
     /// The tasks of sources.

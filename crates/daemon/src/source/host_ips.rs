@@ -27,6 +27,37 @@ impl Asker {
         host: &config::HostAddresses,
         context: &Context<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
+        let mut own = self.follow_own(host, context);
+        if host.public.is_empty() {
+            return own;
+        }
+        let (targets, mut public) = (host.public.clone(), context.parts.wan.public());
+        let (sender, addresses) =
+            watch::channel(all(&own.borrow(), &public.borrow().resolve(&targets)));
+        let follow = async move {
+            loop {
+                tokio::select! {
+                    Ok(()) = own.changed() => {}
+                    Ok(()) = public.changed() => {}
+                    else => return,
+                }
+                let now = all(&own.borrow(), &public.borrow().resolve(&targets));
+                sender.send_replace(now);
+            }
+        };
+        context
+            .parts
+            .tasks
+            .spawn(context.stop.clone().run_until_cancelled_owned(follow));
+        addresses
+    }
+
+    /// The same without the public address.
+    fn follow_own(
+        self,
+        host: &config::HostAddresses,
+        context: &Context<'_>,
+    ) -> watch::Receiver<Vec<IpAddr>> {
         if !host.detect {
             return watch::channel(host.addresses.clone()).1;
         }

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use portolan_docker as docker;
 use portolan_files as files;
+use portolan_pool::Group;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -22,6 +23,8 @@ pub(crate) enum Tellers {
     Engines(Vec<Engine>),
     /// The files of a `hosts` directive.
     Hosts(Arc<files::Config>),
+    /// The pools of a block.
+    Pools(Arc<Group>),
     /// The files of a `traefik-externals` directive, and the task that follows them.
     Traefik(Arc<files::traefik::Config>, files::Handle),
 }
@@ -35,6 +38,18 @@ pub(crate) struct Engine {
     pub(crate) reasons: docker::Reasons,
     /// Since when it has been away, if it is.
     pub(crate) away: watch::Receiver<Option<SystemTime>>,
+}
+
+// === impl Tellers ===
+
+impl Tellers {
+    /// The pools, if that is what the source is.
+    pub(crate) fn pools(&self) -> Option<&Arc<Group>> {
+        match self {
+            Self::Pools(group) => Some(group),
+            _ => None,
+        }
+    }
 }
 
 // === impl Engine ===

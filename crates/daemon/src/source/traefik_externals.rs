@@ -159,6 +159,7 @@ fn told(
             .collect(),
         variables: Arc::new(variables()),
         ttl: directive.ttl,
+        host_is_public: !directive.host.public.is_empty(),
         host_ips,
         ..Config::new(layer, directory, Vec::new())
     }

@@ -48,10 +48,12 @@ impl Teller<'_> {
         is_standby: bool,
         actions: &mut Actions,
     ) {
+        let public = records.public(self.config);
+        let host_ips = public.as_deref().unwrap_or(self.host_ips);
         if self.config.wishes.is_some() {
-            let mut wishes = records.wishes(self.host_ips);
+            let mut wishes = records.wishes(host_ips);
             if self.config.wishes_all {
-                wishes.extend(records.unlabelled_wishes(self.host_ips));
+                wishes.extend(records.unlabelled_wishes(host_ips));
             }
             let source = source(self.config, self.id, name);
             actions.wishes.push((source, wishes));
@@ -60,10 +62,10 @@ impl Teller<'_> {
             true => rows.into_iter().map(Row::standby).collect(),
             false => rows,
         };
-        let rows = mark(records.rows(self.config, self.host_ips));
+        let rows = mark(records.rows(self.config, host_ips));
         self.push(self.config.layer, name, rows, actions);
         if let Some(derived) = &self.config.derived {
-            let rows = mark(records.derived_rows(self.config, self.host_ips));
+            let rows = mark(records.derived_rows(self.config, host_ips));
             self.push(derived.layer, name, rows, actions);
         }
     }
@@ -71,7 +73,9 @@ impl Teller<'_> {
     /// Tells what patterns made of a name that the container had before.
     pub(super) fn tell_former(&self, former: &Former, actions: &mut Actions) {
         if let Some(derived) = &self.config.derived {
-            let rows = former.records.derived_rows(self.config, self.host_ips);
+            let public = former.records.public(self.config);
+            let host_ips = public.as_deref().unwrap_or(self.host_ips);
+            let rows = former.records.derived_rows(self.config, host_ips);
             self.push(derived.layer, &former.name, rows, actions);
         }
     }

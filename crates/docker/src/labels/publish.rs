@@ -109,6 +109,10 @@ pub(super) fn read(
             None => None,
             Some((key, text)) => match read_target(key, text, problems) {
                 Some(target @ (Target::Addresses(_) | Target::Alias(_))) => Some(target),
+                Some(Target::Public(_)) => {
+                    problems.add(key, text, "write it into the label portolan.target");
+                    continue;
+                }
                 // What it would point to instead was hardly meant.
                 Some(Target::Host | Target::Own(_)) | None => continue,
             },

@@ -468,6 +468,7 @@ fn texts(names: &[Name]) -> Vec<String> {
 
 fn target_text(request: &Request) -> Option<String> {
     request.target.as_ref().map(|target| match target {
+        Target::Public(targets) => format!("{targets:?}"),
         Target::Host => "this host".to_owned(),
         Target::Own(networks) => format!("own {networks:?}"),
         Target::Alias(name) => name.to_string(),

@@ -25,6 +25,8 @@ pub struct Config {
     pub variables: Arc<Variables>,
     /// Where the names point: the addresses of Traefik's host, which may change.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
+    /// Whether they are the public ones: then names exist before they are known.
+    pub host_is_public: bool,
     /// TTL of every row in seconds; [`DEFAULT_TTL`].
     pub ttl: u32,
     /// How often to look at the files even if no change is reported;
@@ -44,6 +46,7 @@ impl Config {
             env_files: Vec::new(),
             variables: Arc::default(),
             host_ips: watch::channel(host_ips).1,
+            host_is_public: false,
             ttl: DEFAULT_TTL,
             reload: DEFAULT_RELOAD,
         }

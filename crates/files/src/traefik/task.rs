@@ -286,6 +286,9 @@ impl TraefikTask {
     fn change(&self, path: Arc<str>, names: &[Name]) -> Change {
         let host_ips = &self.host_ips;
         let mut rows = Vec::with_capacity(names.len() * host_ips.len());
+        if host_ips.is_empty() && self.config.host_is_public {
+            rows.extend(names.iter().cloned().map(Row::placeholder));
+        }
         for name in names {
             rows.extend(host_ips.iter().map(|&address| Row {
                 owner: name.clone(),

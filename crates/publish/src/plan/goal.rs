@@ -20,7 +20,7 @@ use crate::mark;
 /// What is published in the place of addresses that others are not told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// These addresses.
+    /// These addresses; none while the public address is not known.
     Addresses(Vec<IpAddr>),
     /// An alias of this name.
     Alias(Name),
@@ -116,6 +116,9 @@ impl<'w> Goals<'w> {
                 let why = "its name leaves no room for the mark that says that it is ours";
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Outside, why);
+            } else if merged.has_private && settings.target == Some(Target::Addresses(Vec::new())) {
+                goals.untouched.insert(name.clone());
+                goals.keep(name, State::Waiting, "the public address is not known yet");
             } else if merged.data.is_empty() && merged.has_other_type {
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Outside, "'types' does not have its type");
@@ -143,6 +146,22 @@ impl<'w> Goals<'w> {
         let why = why.to_owned();
         self.kept.insert(name.clone(), Kept { state, why });
     }
+}
+
+/// The values that others are told for one wish, and their TTL.
+pub(crate) fn values(wish: &Wish, settings: &Settings) -> (BTreeSet<Rdata>, u32) {
+    let mut merged = Merged::default();
+    if settings.scope.has(&wish.name) {
+        merged.add(wish, settings);
+    }
+    (
+        merged.data,
+        merged
+            .ttl
+            .unwrap_or(settings.ttl)
+            .max(settings.min_ttl)
+            .min(settings.max_ttl),
+    )
 }
 
 // === impl Merged ===

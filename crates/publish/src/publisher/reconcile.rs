@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::Cycle;
 use super::Publisher;
 use super::ZoneState;
+use super::public::before_changes;
 use crate::failure::Failure;
 use crate::plan::Kept;
 use crate::plan::Op;
@@ -58,6 +59,7 @@ impl<P: Provider> Publisher<P> {
             drop(content);
             self.provider.adjust(&mut planned).await?;
             self.spare(&mut planned);
+            self.note_public(&zone.apex, wishes, &|name| before_changes(&planned, name));
             keep_pointers(&mut planned, waiting);
             zone.is_known |= planned.owned > 0;
             zone.ours = std::mem::take(&mut planned.ours);

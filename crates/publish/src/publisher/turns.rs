@@ -99,6 +99,9 @@ impl<P: Provider> Publisher<P> {
         if self.turn() == before.as_ref() {
             return;
         }
+        if let Some(public) = &mut self.public {
+            public.forget();
+        }
         let (publisher, elsewhere, is_active) =
             (&*self.config.name, self.elsewhere(), self.is_active());
         if let Some(member) = &elsewhere {

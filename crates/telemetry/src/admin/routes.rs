@@ -49,7 +49,7 @@ fn own(serves: Serves, services: &Services) -> Option<(&'static str, MethodRoute
             let methods = get(async move || exposition(&metrics)).layer(CompressionLayer::new());
             Some(("/metrics", methods))
         }
-        Serves::Console | Serves::Version => None,
+        Serves::Console | Serves::PublicAddress | Serves::Version => None,
     }
 }
 

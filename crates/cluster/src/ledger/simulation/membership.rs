@@ -11,7 +11,6 @@ use super::process::State;
 use super::world::Event;
 use super::world::Flaw;
 use super::world::World;
-use crate::features::Features;
 
 /// A failure is found out after 5 to 8 seconds.
 const DETECTION: std::ops::Range<u64> = 5_000..8_000;
@@ -126,6 +125,7 @@ impl World<'_> {
             return;
         }
         let now = self.now;
+        let features = self.features(self.processes[subject].host);
         let (id, address) = (
             self.processes[subject].id.clone(),
             self.processes[subject].address(),
@@ -138,7 +138,7 @@ impl World<'_> {
             let process = &mut self.processes[viewer];
             let actions = process
                 .ledger
-                .joined(id, address, Features::OURS, process.clock(now));
+                .joined(id, address, features, process.clock(now));
             self.after(viewer, actions);
         }
         // A push/pull goes with a join, which few of the meetings are.
@@ -229,7 +229,7 @@ impl World<'_> {
             (
                 self.processes[other].id.clone(),
                 self.processes[other].address(),
-                Features::OURS,
+                self.features(self.processes[other].host),
             )
         };
         let online: Vec<_> = who.into_iter().map(entry).collect();

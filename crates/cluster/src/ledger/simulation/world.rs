@@ -24,6 +24,7 @@ use super::network::Links;
 use super::process::Process;
 use super::process::State;
 use super::process::address;
+use super::votes::Voting;
 use crate::config::Rules;
 use crate::features::Features;
 use crate::member::MemberId;
@@ -121,6 +122,8 @@ pub(super) struct World<'a> {
     pub(super) history: &'a History,
     /// How it is broken.
     pub(super) flaw: Option<Flaw>,
+    /// The votes, if members have pools.
+    pub(super) voting: Option<Voting>,
     /// Chance.
     pub(super) rng: SmallRng,
     /// Milliseconds since the world began.
@@ -168,6 +171,7 @@ impl<'a> World<'a> {
             meetings: BTreeSet::new(),
             bridges: Vec::new(),
             violation: None,
+            voting: None,
             hosts: vec![None; history.hosts],
             containers: vec![BTreeMap::new(); history.hosts],
             events: BinaryHeap::new(),
@@ -198,6 +202,7 @@ impl<'a> World<'a> {
         self.run_until(at + 12_000 + QUIET);
         if self.violation.is_none() {
             self.check_end();
+            self.check_votes();
         }
         self.violation.map_or(Ok(()), Err)
     }
@@ -264,7 +269,10 @@ impl<'a> World<'a> {
             }
             Event::Gossip(process) => self.gossip(process),
             Event::PushPull(process) => self.push_pull(process),
-            Event::Roster(process) => self.roster(process),
+            Event::Roster(process) => {
+                self.roster(process);
+                self.vote(process);
+            }
             Event::Detect {
                 viewer,
                 subject,

@@ -14,6 +14,7 @@ const FIRST: Features = Features {
     derived: false,
     zones: false,
     wishes: false,
+    checks: false,
 };
 
 #[test]

@@ -159,17 +159,12 @@ pub(super) fn network(text: &str) -> Result<PublishNetwork, String> {
 
 /// What is published in the place of addresses that others are not told.
 pub(super) fn target(texts: &[&str]) -> Result<PublishTarget, String> {
-    if let Some(later) = texts
-        .iter()
-        .find(|text| ["wan", "wan4", "wan6"].contains(text))
-    {
-        return Err(format!(
-            "the target '{later}' is not supported: write an address or a name"
-        ));
-    }
     let addresses: Result<Vec<IpAddr>, _> = texts.iter().map(|text| text.parse()).collect();
     match (addresses, texts) {
         (Ok(addresses), _) => Ok(PublishTarget::Addresses(addresses)),
+        _ if let Ok(targets) = texts.iter().map(|text| text.parse()).collect() => {
+            Ok(PublishTarget::Public(targets))
+        }
         (Err(_), [name]) => hostname(name)
             .map(PublishTarget::Alias)
             .ok_or_else(|| format!("'{name}' is neither an address nor a name")),

@@ -37,7 +37,7 @@ pub(super) fn of(block: &ServerBlock) -> anyhow::Result<Vec<Given>> {
 }
 
 /// The zones that have the names of other ones: each with the other one.
-pub(super) fn aliases(block: &ServerBlock) -> Vec<(Name, Name)> {
+pub(crate) fn aliases(block: &ServerBlock) -> Vec<(Name, Name)> {
     let directives = block.zone.iter();
     let pairs = directives.flat_map(|directive| {
         let aliases = directive.aliases.iter();

@@ -74,7 +74,7 @@ impl Names {
                 let sets: Vec<Rrset> = sets.map(|set| set.to_rrset()).collect();
                 match () {
                     () if sets.is_empty() => {}
-                    () if layer.is_hosts => claims.before.push(sets),
+                    () if layer.is_hosts || layer.plugin == "pool" => claims.before.push(sets),
                     () => claims.behind.push(sets),
                 }
             }
@@ -84,7 +84,7 @@ impl Names {
 }
 
 /// A name of one zone as it is in another; `None` if it is not within the one.
-fn moved(name: &Name, from: &Name, to: &Name) -> Option<Name> {
+pub(crate) fn moved(name: &Name, from: &Name, to: &Name) -> Option<Name> {
     let own = name.as_wire().len().checked_sub(from.as_wire().len())?;
     let own = name.as_wire().get(..own).filter(|_| name.is_within(from))?;
     Name::from_wire(&[own, to.as_wire()].concat()).ok()

@@ -35,6 +35,8 @@ pub(super) fn config(
         linger: directive.linger,
         keeps_stopped: directive.keeps_stopped,
         healthy_only: directive.healthy_only,
+        checks_anywhere: directive.checks_anywhere,
+        host_is_public: !directive.host.public.is_empty(),
         reverse: directive.reverse,
         max_names: directive.max_names,
         ..docker::Config::new(layer, name, endpoint, Vec::new())
@@ -51,6 +53,11 @@ pub(super) fn follow(
 ) -> (Load, Engine) {
     let (tasks, stop) = (&context.parts.tasks, &context.stop);
     let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
+    let config = docker::Config {
+        public: context.parts.wan.public(),
+        prober: Some(context.parts.prober.clone()),
+        ..config
+    };
     let engine = docker::DockerTask::spawn(
         config,
         context.parts.builder.batches(),

@@ -1,0 +1,158 @@
+//! The task that sends all probes.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use portolan_target::{Check, Timing};
+use prometheus::Registry;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::metrics::Families;
+use crate::probe::{Key, Probe};
+use crate::schedule::Schedule;
+use crate::send::{Failure, send};
+
+/// Sends the probes of the process. Its task and its metrics begin with the first one. Clones
+/// are the same.
+#[derive(Clone, Debug)]
+pub struct Prober(Arc<Shared>);
+
+/// What the clones share.
+#[derive(Debug)]
+struct Shared {
+    /// The probes.
+    schedule: Mutex<Schedule>,
+    /// Tells the task of new ones.
+    added: Notify,
+    /// Tells holders that the health of some has changed.
+    changed: watch::Sender<()>,
+    /// How many may be under way.
+    sockets: usize,
+    /// Starts the task.
+    start: Once,
+    /// Takes the metrics.
+    registry: Registry,
+    /// Takes the task.
+    tasks: TaskTracker,
+    /// Ends it.
+    stop: CancellationToken,
+}
+
+/// Most probes under way.
+const MAX_SOCKETS: usize = 1_024;
+
+/// Probes that are due within this time are sent together: to wake up costs as much as a probe.
+const ROUND: Duration = Duration::from_millis(20);
+
+/// Changes within this time are told together.
+const BATCH: Duration = Duration::from_millis(100);
+
+/// A probe that waits for longer counts as late.
+const LATE: Duration = Duration::from_secs(1);
+
+// === impl Prober ===
+
+impl Prober {
+    /// The prober of a process that may have so many `descriptors`.
+    pub fn new(
+        descriptors: u64,
+        registry: &Registry,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            schedule: Mutex::default(),
+            added: Notify::new(),
+            changed: watch::Sender::new(()),
+            sockets: usize::try_from(descriptors / 4)
+                .unwrap_or(usize::MAX)
+                .clamp(1, MAX_SOCKETS),
+            start: Once::new(),
+            registry: registry.clone(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        }))
+    }
+
+    /// Probes an address for as long as the result is held.
+    pub fn probe(&self, address: IpAddr, check: &Arc<Check>, timing: Timing) -> Arc<Probe> {
+        self.0.start.call_once(|| {
+            self.0.tasks.spawn(self.clone().run());
+        });
+        let key = Key {
+            address,
+            check: Arc::clone(check),
+            timing,
+        };
+        let probe = self.schedule().add(key, Instant::now());
+        self.0.added.notify_one();
+        probe
+    }
+
+    /// Changes when the health of any probe has, ten times a second at most.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.0.changed.subscribe()
+    }
+
+    /// Sends probes until told to stop.
+    async fn run(self) {
+        let families = Families::register(&self.0.registry).expect("a process has one prober");
+        let mut busy = FuturesUnordered::new();
+        let (mut next_round, mut next_batch) = (Instant::now(), Instant::now());
+        let mut has_news = false;
+        loop {
+            let due = self.schedule().due().map(|due| due.max(next_round));
+            tokio::select! {
+                biased;
+                () = self.0.stop.cancelled() => return,
+                () = sleep_until(next_batch), if has_news => {
+                    self.0.changed.send_replace(());
+                    (has_news, next_batch) = (false, Instant::now() + BATCH);
+                }
+                Some(is_news) = busy.next() => has_news |= is_news,
+                () = sleep_until(due.unwrap_or(next_round)), if due.is_some() => {
+                    let (now, mut schedule) = (Instant::now(), self.schedule());
+                    while let Some((probe, due)) = schedule.take(now, busy.len(), self.0.sockets) {
+                        families.late.inc_by((now > due + LATE).into());
+                        busy.push(self.send(probe, &families));
+                    }
+                    next_round = now + ROUND;
+                }
+                () = self.0.added.notified() => {}
+            }
+        }
+    }
+
+    /// Sends a probe, and schedules the next. Says whether its holders have to be told.
+    async fn send(&self, probe: Arc<Probe>, families: &Families) -> bool {
+        let began = Instant::now();
+        let outcome = send(&probe.key).await;
+        let (took, was_silent) = (began.elapsed(), matches!(outcome, Err(Failure::Silent)));
+        let (result, is_news) = match outcome {
+            Ok(()) => ("success", probe.note(None)),
+            Err(Failure::Wrong(cause)) => ("failure", probe.note(Some(cause))),
+            Err(Failure::Silent) => ("timeout", probe.note(Some("no answer in time".to_owned()))),
+            Err(Failure::Unsent) => ("unsent", false),
+        };
+        families.count(probe.check().kind(), result, took);
+        let pause = probe
+            .health()
+            .pause(&probe.key.timing, took, rand::random());
+        self.schedule().put(probe, began + took + pause, was_silent);
+        is_news
+    }
+
+    /// The schedule, locked.
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.0
+            .schedule
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,313 @@
+//! `pool`: names that have those of their addresses that answer.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_proto::Name;
+use portolan_target::{AllDown, Check, Pool, PoolTarget, Target};
+
+use crate::diagnostic::{ConfigError, Sink};
+use crate::directive::ServerBlock;
+use crate::directive::docker_cluster::read_ttl;
+use crate::form::{Form, Part, Property, Shape};
+use crate::position::Located;
+use crate::scope::Scope;
+use crate::token::{Directive, Token};
+use crate::words::Words;
+
+/// How it is written.
+pub(crate) const FORM: Form = Form::new("pool NAME...")
+    .shaped(Shape::Tables)
+    .arguments(&[Part::words("names")])
+    .properties(&[
+        Property::tables("target ADDRESS... [weight N] [off]", TARGET),
+        Property::tables("backup ADDRESS... [weight N] [off]", TARGET),
+        Property::tables(
+            "check tcp|http|https|dns PORT[/PATH] [OPTION...]",
+            &[
+                Part::word("kind"),
+                Part::word("port"),
+                Part::words("question"),
+                Part::named("status"),
+                Part::named("host"),
+                Part::named("body"),
+                Part::flag("insecure"),
+            ],
+        ),
+        Property::word("interval DURATION"),
+        Property::word("timeout DURATION"),
+        Property::word("rise N"),
+        Property::word("fall N"),
+        Property::word("ttl SECONDS"),
+        Property::word("answer all|N"),
+        Property::word("min_up N"),
+        Property::words("all_down all|last|nodata|ADDRESS..."),
+        Property::word("agree PERCENT|local"),
+    ]);
+
+/// The parts of a line of targets.
+const TARGET: &[Part] = &[
+    Part::words("addresses"),
+    Part::named("weight"),
+    Part::flag("off"),
+];
+
+/// Most targets of a pool.
+const MAX_ADDRESSES: u8 = 128;
+
+/// Most targets of all pools together.
+const MAX_TARGETS: usize = 10_000;
+
+/// Most checks of a pool.
+const MAX_CHECKS: usize = 8;
+
+/// A pool that is being read.
+struct Draft {
+    /// What has been read.
+    pool: Pool,
+    /// The targets that are taken out. Another line may list them as well.
+    off: Vec<PoolTarget>,
+    /// How many `backup` lines there were.
+    backups: u8,
+    /// The timeout, if it is written.
+    timeout: Option<Duration>,
+}
+
+/// Reads the occurrences of `pool`.
+pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Arc<Pool>>> {
+    let mut places = BTreeMap::new();
+    let mut pools = Vec::with_capacity(written.len());
+    for directive in written {
+        let words = &mut Words::arguments(scope.plugin, directive);
+        let mut names = Vec::with_capacity(words.left());
+        for token in scope.sink.keep(words.some()).unwrap_or_default() {
+            match name_of(&token.text, scope.zones) {
+                Err(message) => scope.error_at(token, message),
+                Ok(name) => {
+                    if let Some(first) = places.insert(name.clone(), &token.position) {
+                        scope.error_at(
+                            token,
+                            format!("{name} is in the pool at {first} already: leave one out"),
+                        );
+                    }
+                    names.push(name);
+                }
+            }
+        }
+        let mut draft = Draft {
+            pool: Pool::new(names),
+            off: Vec::new(),
+            backups: 0,
+            timeout: None,
+        };
+        let mut is_sound = true;
+        scope.properties(directive, |words, _| {
+            draft.read(words).inspect_err(|_| is_sound = false)
+        });
+        match draft.finish() {
+            Ok(pool) => pools.push(Located::new(Arc::new(pool), &directive.name.position)),
+            Err(message) if is_sound => scope.error_at(&directive.name, message),
+            // It may follow from a mistake that has been told.
+            Err(_) => {}
+        }
+    }
+    pools
+}
+
+/// Checks that all pools together are not too large.
+pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
+    let mut count = 0;
+    for pool in blocks.iter().flat_map(|block| &block.pool) {
+        count += pool.targets.len();
+        if count > MAX_TARGETS {
+            let message =
+                format!("all pools together may have {MAX_TARGETS} targets: leave some out");
+            return sink.error(ConfigError::plugin("pool", &pool.position, message));
+        }
+    }
+}
+
+// === impl Draft ===
+
+impl Draft {
+    /// Reads one property.
+    fn read(&mut self, words: &mut Words<'_>) -> Result<(), ConfigError> {
+        let pool = &mut self.pool;
+        match words.current().text.as_str() {
+            "target" => self.read_targets(words, 0)?,
+            "backup" => {
+                self.backups = self.backups.saturating_add(1);
+                self.read_targets(words, self.backups)?;
+            }
+            "check" => self.read_check(words)?,
+            "interval" => {
+                pool.timing.interval = words.duration("interval")?;
+                if !(Duration::from_millis(100)..=Duration::from_hours(24))
+                    .contains(&pool.timing.interval)
+                {
+                    return Err(words.error("write an interval from 100ms to 24h"));
+                }
+            }
+            "timeout" => self.timeout = Some(words.duration("timeout")?),
+            "rise" => pool.timing.rise = read_number(words, 100)?,
+            "fall" => pool.timing.fall = read_number(words, 100)?,
+            "ttl" => pool.ttl = read_ttl(words)?,
+            "answer" if takes(words, "all") => pool.answer = None,
+            "answer" => pool.answer = Some(read_number(words, MAX_ADDRESSES)?),
+            "min_up" => pool.min_up = read_number(words, MAX_ADDRESSES)?,
+            "agree" if takes(words, "local") => pool.agree = None,
+            "agree" => pool.agree = Some(read_number(words, 100)?),
+            "all_down" if takes(words, "all") => pool.all_down = AllDown::All,
+            "all_down" if takes(words, "last") => pool.all_down = AllDown::Last,
+            "all_down" if takes(words, "nodata") => pool.all_down = AllDown::Instead(Vec::new()),
+            "all_down" => {
+                let targets = words
+                    .some()?
+                    .iter()
+                    .map(|token| target_of(words, token, "; or all, last or nodata"));
+                pool.all_down = AllDown::Instead(targets.collect::<Result<_, _>>()?);
+            }
+            _ => return Err(words.unknown_property()),
+        }
+        Ok(())
+    }
+
+    /// Reads `ADDRESS... [weight N] [off]`.
+    fn read_targets(&mut self, words: &mut Words<'_>, tier: u8) -> Result<(), ConfigError> {
+        let mut tokens = vec![words.expect()?];
+        while words
+            .peek()
+            .is_some_and(|it| !matches!(&*it.text, "weight" | "off"))
+        {
+            tokens.push(words.expect()?);
+        }
+        let weight = if takes(words, "weight") {
+            read_number(words, u8::MAX)?
+        } else {
+            1
+        };
+        let is_off = takes(words, "off");
+        let listed = if is_off {
+            &mut self.off
+        } else {
+            &mut self.pool.targets
+        };
+        for token in tokens {
+            let target = target_of(words, token, "")?;
+            if listed.iter().any(|it| it.target == target) {
+                return Err(words.error_at(
+                    token,
+                    format!("{} is in this pool already: leave one out", token.text),
+                ));
+            }
+            if listed.len() >= MAX_ADDRESSES.into() {
+                return Err(words.error_at(
+                    token,
+                    format!("a pool may have {MAX_ADDRESSES} targets: leave some out"),
+                ));
+            }
+            insert(
+                listed,
+                PoolTarget {
+                    target,
+                    tier,
+                    weight,
+                    is_off,
+                },
+            );
+        }
+        words.end()
+    }
+
+    /// Reads what follows `check`.
+    fn read_check(&mut self, words: &mut Words<'_>) -> Result<(), ConfigError> {
+        if self.pool.checks.len() >= MAX_CHECKS {
+            return Err(words.error(format!(
+                "a pool may have {MAX_CHECKS} checks: leave some out"
+            )));
+        }
+        let tokens = words.some()?;
+        let texts: Vec<&str> = tokens.iter().map(|token| token.text.as_str()).collect();
+        let name = self.pool.names.first().cloned().unwrap_or_else(Name::root);
+        let check = Check::parse(&texts, &name).map_err(|error| match tokens.get(error.word) {
+            Some(token) => words.error_at(token, format!("'{}': {}", token.text, error.remedy)),
+            None => words.error(error.remedy),
+        })?;
+        self.pool.checks.push(Arc::new(check));
+        Ok(())
+    }
+
+    /// The pool, if its properties go together.
+    fn finish(self) -> Result<Pool, &'static str> {
+        let mut pool = self.pool;
+        for off in self.off {
+            match pool.targets.iter_mut().find(|it| it.target == off.target) {
+                Some(listed) => listed.is_off = true,
+                None => insert(&mut pool.targets, off),
+            }
+        }
+        if pool.targets.first().is_none_or(|first| first.tier > 0) {
+            return Err("the pool has no target: write 'target ADDRESS' into its braces");
+        }
+        if pool.targets.len() < pool.min_up.into() {
+            return Err("min_up is more than the pool has targets: lower it");
+        }
+        pool.timing = pool.timing.with_timeout(self.timeout)?;
+        Ok(pool)
+    }
+}
+
+/// Reads a number from 1 to `most`.
+pub(super) fn read_number(words: &mut Words<'_>, most: u8) -> Result<u8, ConfigError> {
+    let (what, text) = (&words.current().text, &words.expect()?.text);
+    let number = text
+        .parse()
+        .ok()
+        .filter(|number| (1..=most).contains(number));
+    number.ok_or_else(|| {
+        words.error(format!(
+            "'{text}': write a number from 1 to {most} behind {what}"
+        ))
+    })
+}
+
+/// Adds a target as the last of its tier.
+fn insert(targets: &mut Vec<PoolTarget>, target: PoolTarget) {
+    targets.insert(targets.partition_point(|it| it.tier <= target.tier), target);
+}
+
+/// Reads the next word if it is this one.
+fn takes(words: &mut Words<'_>, word: &str) -> bool {
+    words.peek().is_some_and(|token| token.text == word) && words.take().is_some()
+}
+
+/// The name that a text is; `@.ZONE` is the zone itself.
+fn name_of(text: &str, zones: &[Name]) -> Result<Name, String> {
+    if text.parse::<IpAddr>().is_ok() {
+        return Err(format!(
+            "'{text}' is an address: write 'target {text}' into the braces"
+        ));
+    }
+    let name = Name::from_host(text.trim_start_matches("@."))
+        .map_err(|error| format!("'{text}': {error}"))?;
+    if !zones.iter().any(|zone| name.is_within(zone)) {
+        return Err(format!(
+            "queries for {name} do not come here: write the whole name, within a zone of the block"
+        ));
+    }
+    Ok(name)
+}
+
+/// The target that a word is. `others` names what else may stand there.
+fn target_of(words: &Words<'_>, token: &Token, others: &str) -> Result<Target, ConfigError> {
+    let target = match token.text.parse() {
+        Ok(Target::Fixed(it)) if it.is_unspecified() || it.is_multicast() => {
+            Err("write the address of one host")
+        }
+        Err(_) if FORM.has_property(&token.text) => Err("write it on a line of its own"),
+        target => target,
+    };
+    target.map_err(|remedy| words.error_at(token, format!("'{}': {remedy}{others}", token.text)))
+}

@@ -1,0 +1,219 @@
+//! `wan-address`: how the public address is found.
+
+use std::net::{Ipv6Addr, SocketAddrV6};
+use std::time::Duration;
+
+use portolan_target::{WanProtocol, WanServer, WanSettings};
+
+use crate::address::ListenAddress;
+use crate::diagnostic::{ConfigError, Sink};
+use crate::directive::ServerBlock;
+use crate::directive::health::read_address;
+use crate::directive::pool::read_number;
+use crate::directive::publish::PublishTarget;
+use crate::form::{Form, Part, Property, Shape};
+use crate::position::Located;
+use crate::scope::Scope;
+use crate::token::Directive;
+use crate::words::Words;
+
+/// How it is written.
+pub(crate) const FORM: Form = Form::new("wan-address")
+    .shaped(Shape::Process)
+    .properties(&[
+        Property::words("stun HOST[:PORT]..."),
+        Property::words("stun_tcp HOST[:PORT]..."),
+        Property::words("http URL..."),
+        Property::word("interface NAME"),
+        Property::word("interval DURATION"),
+        Property::word("timeout DURATION"),
+        Property::word("quorum N"),
+        Property::table(
+            "suffix ADDRESS [LENGTH]",
+            &[Part::word("address"), Part::word("length")],
+        ),
+        Property::flag("allow_private"),
+        Property::word("endpoint ADDRESS"),
+    ]);
+
+/// How the public address is found. One in any block is enough for the process.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WanAddress {
+    /// Who is asked, and how.
+    pub settings: WanSettings,
+    /// Where `/raw` is, beside the `health` addresses.
+    pub endpoint: Option<ListenAddress>,
+}
+
+/// Most servers.
+const MAX_SERVERS: u8 = 16;
+
+/// The port of STUN.
+const STUN_PORT: u16 = 3478;
+
+/// Reads the occurrences of `wan-address`.
+pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<WanAddress>> {
+    let directive = scope.once(written)?;
+    scope.warn_of_arguments(directive);
+    let (mut wan, mut is_sound) = (WanAddress::default(), true);
+    scope.properties(directive, |words, _| {
+        read_property(words, &mut wan).inspect_err(|_| is_sound = false)
+    });
+    let count = wan.settings.servers.len() + usize::from(wan.settings.interface.is_some());
+    if is_sound && count == 0 {
+        scope.error_at(&directive.name, "nobody is asked by default: write 'stun HOST', 'http URL' or 'interface NAME' into the braces");
+    } else if is_sound && wan.settings.quorum > Some(count) {
+        scope.error_at(
+            &directive.name,
+            format!("the quorum cannot be reached: write {count} at most"),
+        );
+    }
+    Some(Located::new(wan, &directive.name.position))
+}
+
+/// Warns of a block that uses the public address, where nothing finds it.
+pub(crate) fn warn_of_use(block: &ServerBlock, sink: &mut Sink) {
+    let pools = block
+        .pool
+        .iter()
+        .filter(|it| it.is_public())
+        .map(|it| &it.position);
+    let docker = block
+        .docker_cluster
+        .iter()
+        .filter(|it| !it.host.public.is_empty())
+        .map(|it| &it.position);
+    let traefik = block
+        .traefik_externals
+        .iter()
+        .filter(|it| !it.host.public.is_empty())
+        .map(|it| &it.position);
+    let publishers = block
+        .publish
+        .iter()
+        .filter(|it| matches!(it.target, Some(PublishTarget::Public(_))))
+        .map(|it| &it.position);
+    if let Some(position) = pools.chain(docker).chain(traefik).chain(publishers).next() {
+        sink.warn(
+            position,
+            "nothing finds the public address that is used here: add 'wan-address'",
+        );
+    }
+}
+
+/// Reads one property.
+fn read_property(words: &mut Words<'_>, wan: &mut WanAddress) -> Result<(), ConfigError> {
+    let settings = &mut wan.settings;
+    match words.current().text.as_str() {
+        "stun" | "stun_tcp" | "http" => read_servers(words, &mut settings.servers)?,
+        "interface" => settings.interface = Some(words.expect()?.text.clone()),
+        "interval" => {
+            settings.interval = words.duration("interval")?;
+            if !(Duration::from_secs(1)..=Duration::from_hours(24)).contains(&settings.interval) {
+                return Err(words.error("write an interval from 1s to 24h"));
+            }
+        }
+        "timeout" => {
+            settings.timeout = words.duration("timeout")?;
+            if !(Duration::from_millis(100)..=Duration::from_secs(10)).contains(&settings.timeout) {
+                return Err(words.error("write a timeout from 100ms to 10s"));
+            }
+        }
+        "quorum" => settings.quorum = Some(read_number(words, MAX_SERVERS)?.into()),
+        "suffix" => {
+            let suffix = words.expect()?.text.parse::<Ipv6Addr>();
+            let suffix = suffix
+                .map_err(|_| words.error("write the host part as an IPv6 address, such as ::53"))?;
+            if words.left() > 0 {
+                settings.prefix = read_number(words, 112)?;
+            }
+            if suffix.to_bits().leading_zeros() < settings.prefix.into() {
+                return Err(words.error(format!(
+                    "{suffix} reaches into the prefix of {} bits: shorten one of them",
+                    settings.prefix
+                )));
+            }
+            settings.suffix = Some(suffix);
+        }
+        "allow_private" => settings.allows_private = true,
+        "endpoint" => {
+            wan.endpoint = Some(read_address(words)?.ok_or_else(|| words.argument_error())?);
+        }
+        _ => return Err(words.unknown_property()),
+    }
+    Ok(())
+}
+
+/// Reads a line of servers.
+fn read_servers(words: &mut Words<'_>, servers: &mut Vec<WanServer>) -> Result<(), ConfigError> {
+    let kind = words.current().text.as_str();
+    for token in words.some()? {
+        let wrong = |remedy: &str| words.error_at(token, format!("'{}': {remedy}", token.text));
+        if FORM.has_property(&token.text) {
+            return Err(wrong("write it on a line of its own"));
+        }
+        let server = server(kind, &token.text).ok_or_else(|| {
+            wrong(match kind {
+                "http" => "write a URL such as https://ip.example.org/",
+                _ => "write a server such as stun.example.org or 192.0.2.1:3478",
+            })
+        })?;
+        match servers.binary_search(&server) {
+            Ok(_) => return Err(wrong("it would have two votes: leave one out")),
+            Err(_) if servers.len() >= MAX_SERVERS.into() => {
+                return Err(wrong(&format!(
+                    "there may be {MAX_SERVERS} servers: leave some out"
+                )));
+            }
+            Err(index) => servers.insert(index, server),
+        }
+    }
+    Ok(())
+}
+
+/// The server that a text is, behind the property `kind`.
+fn server(kind: &str, text: &str) -> Option<WanServer> {
+    let (protocol, usual, rest) = match (kind, text.split_once("://")) {
+        ("stun", None) => (WanProtocol::Stun, STUN_PORT, text),
+        ("stun_tcp", None) => (WanProtocol::StunTcp, STUN_PORT, text),
+        ("http", Some(("http", rest))) => (WanProtocol::Http, 80, rest),
+        ("http", Some(("https", rest))) => (WanProtocol::Https, 443, rest),
+        _ => return None,
+    };
+    let (authority, path) = match kind {
+        "http" => {
+            let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+            (
+                authority,
+                format!("/{}", path.strip_prefix('/').unwrap_or(path)),
+            )
+        }
+        _ => (rest, String::new()),
+    };
+    let (host, port) = host_and_port(authority, usual)?;
+    let is_sound = port > 0 && path.bytes().all(|octet| octet.is_ascii_graphic());
+    is_sound.then_some(WanServer {
+        protocol,
+        host,
+        port,
+        path,
+    })
+}
+
+/// Reads `HOST[:PORT]`.
+fn host_and_port(text: &str, usual: u16) -> Option<(String, u16)> {
+    if let Ok(both) = text.parse::<SocketAddrV6>() {
+        return Some((both.ip().to_string(), both.port()));
+    }
+    if let Ok(address) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
+        return Some((address.to_string(), usual));
+    }
+    let (host, port) = match text.split_once(':') {
+        Some((host, port)) => (host, port.parse().ok()?),
+        None => (text, usual),
+    };
+    let is_name = host
+        .bytes()
+        .all(|octet| octet.is_ascii_alphanumeric() || b"-._".contains(&octet));
+    (is_name && !host.is_empty()).then(|| (host.to_ascii_lowercase(), port))
+}

@@ -1,0 +1,178 @@
+//! Pools: their shapes in the API, and their sentences.
+
+use serde::{Deserialize, Serialize};
+
+use crate::phrase::some;
+use crate::shape::Explanation;
+use crate::terminal::table;
+
+/// A pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolItem {
+    /// Its first name.
+    pub name: String,
+    /// The addresses that it answers with.
+    pub addresses: Vec<String>,
+    /// Whether no target is up.
+    pub all_down: bool,
+    /// Its targets, as far as their addresses are known.
+    pub targets: Vec<TargetItem>,
+}
+
+/// A target of a pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TargetItem {
+    /// Its address.
+    pub address: String,
+    /// Its tier, from 1.
+    pub tier: usize,
+    /// `unknown`, `up`, `down` or `off`.
+    pub state: String,
+    /// How many members see it up.
+    pub votes_up: usize,
+    /// How many see it down.
+    pub votes_down: usize,
+    /// Which check fails here, and why.
+    pub cause: Option<String>,
+}
+
+/// Most targets that a sentence names.
+const MAX_NAMED: usize = 3;
+
+// === impl PoolItem ===
+
+impl PoolItem {
+    /// Whether a target is down, or the pool has no address.
+    pub fn is_degraded(&self) -> bool {
+        self.all_down
+            || self.addresses.is_empty()
+            || self.targets.iter().any(|it| it.state == "down")
+    }
+
+    /// Which targets are out and why, in a sentence; empty if none is.
+    pub(crate) fn absences(&self) -> String {
+        let clauses = self.targets.iter().filter_map(
+            |TargetItem {
+                 address,
+                 state,
+                 cause,
+                 ..
+             }| match &**state {
+                "down" => Some(format!(
+                    "{address} is down ({})",
+                    cause.as_deref().unwrap_or("other members say so")
+                )),
+                "off" => Some(format!("{address} is switched off")),
+                _ => None,
+            },
+        );
+        match &clauses.collect::<Vec<_>>()[..] {
+            [] => String::new(),
+            clauses => format!("{}.", some(clauses, MAX_NAMED)),
+        }
+    }
+}
+
+// === impl Explanation ===
+
+impl Explanation {
+    /// The same where a pool decides the addresses.
+    pub fn of_pool(self, pool: &PoolItem) -> Self {
+        let (name, absences) = (&pool.name, pool.absences());
+        let (cause, text) = match pool.all_down {
+            _ if pool.targets.is_empty() => return self.without_public_address(),
+            true => (
+                "all_down",
+                format!("No target of the pool {name} is up, so all_down decides. {absences}"),
+            ),
+            false => ("pool", format!("The pool {name} says so. {absences}")),
+        };
+        Self {
+            cause: cause.to_owned(),
+            text: text.trim_end().to_owned(),
+            remedy: pool
+                .is_degraded()
+                .then(|| "portolan pools shows each target.".to_owned()),
+            near: Vec::new(),
+            ..self
+        }
+    }
+
+    /// The same where the name points to a public address that is not known.
+    pub fn without_public_address(self) -> Self {
+        Self {
+            cause: "no_public_address".to_owned(),
+            text: "It points to the public address, which is not known.".to_owned(),
+            remedy: Some("portolan wan tells why.".to_owned()),
+            near: Vec::new(),
+            ..self
+        }
+    }
+
+    /// The same where the addresses of some containers are left out.
+    pub fn with_failing(self, containers: &[String]) -> Self {
+        Self {
+            cause: "check_fails".to_owned(),
+            text: format!(
+                "{} The check fails for {}.",
+                self.text,
+                some(containers, MAX_NAMED)
+            ),
+            remedy: Some("The log of that host says why, behind \"target is down\".".to_owned()),
+            ..self
+        }
+    }
+}
+
+/// Pools in columns, a line for each address.
+pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
+    if pools.is_empty() {
+        return vec!["no 'pool' is in effect".to_owned()];
+    }
+    let mut rows = vec![
+        [
+            "POOL", "ADDRESS", "TIER", "STATE", "SERVED", "VOTES", "CAUSE",
+        ]
+        .map(str::to_owned),
+    ];
+    for pool in pools {
+        rows.extend(pool.targets.iter().map(|it| {
+            [
+                pool.name.clone(),
+                it.address.clone(),
+                it.tier.to_string(),
+                it.state.clone(),
+                if pool.addresses.contains(&it.address) {
+                    "yes"
+                } else {
+                    "no"
+                }
+                .to_owned(),
+                format!("{}/{}", it.votes_up, it.votes_up + it.votes_down),
+                it.cause.clone().unwrap_or_default(),
+            ]
+        }));
+        for other in pool
+            .addresses
+            .iter()
+            .filter(|address| pool.targets.iter().all(|it| it.address != **address))
+        {
+            rows.push([&pool.name, other, "-", "-", "yes", "-", "all_down"].map(str::to_owned));
+        }
+        if pool.targets.is_empty() {
+            rows.push(
+                [
+                    &pool.name,
+                    "-",
+                    "-",
+                    "unknown",
+                    "no",
+                    "-",
+                    "no public address",
+                ]
+                .map(str::to_owned),
+            );
+        }
+    }
+    table(&rows)
+}

@@ -1,0 +1,106 @@
+//! Pools and checks in the API.
+
+use portolan_console::{Explanation, List, PoolItem, TargetItem};
+use portolan_pool::PoolStatus;
+use portolan_table::{Reason, Source};
+
+use super::facts::Gathered;
+use super::parameters::Fault;
+use super::{Console, parameters};
+
+// === impl Console ===
+
+impl Console {
+    /// The pools that the query of a URL asks for.
+    pub(super) fn pools(&self, query: &str) -> Result<List<PoolItem>, Fault> {
+        // Pools of several blocks may have one name, so they go by their places.
+        let all = self.0.pools.statuses().into_iter().enumerate().collect();
+        let list = List::part(all, &parameters::part(query)?, |(place, _)| {
+            place.to_string()
+        });
+        let List { items, total, next } = list.ok_or_else(parameters::gone)?;
+        Ok(List {
+            items: items.into_iter().map(|(_, pool)| item(pool)).collect(),
+            total,
+            next,
+        })
+    }
+
+    /// The pools that are not as they should be.
+    pub(super) fn degraded_pools(&self) -> Vec<PoolItem> {
+        self.0
+            .pools
+            .statuses()
+            .into_iter()
+            .map(item)
+            .filter(PoolItem::is_degraded)
+            .collect()
+    }
+}
+
+/// Adds what health and the public address have to do with an answer.
+pub(super) fn explain(
+    told: Explanation,
+    gathered: &Gathered,
+    trace: &portolan_server::Trace,
+) -> Explanation {
+    let is_plain = matches!(
+        &*told.cause,
+        "known" | "wildcard" | "other_type" | "zone" | "not_in_zone"
+    );
+    if !is_plain || !matches!(&*told.question.rtype, "A" | "AAAA") {
+        return told;
+    }
+    let rows = || {
+        gathered
+            .rows
+            .iter()
+            .filter(|held| Some(held.row.layer) == trace.local.decider)
+    };
+    // Otherwise a zone has answered from its own records.
+    let is_heard = told.records.is_empty() || !gathered.facts.owners.is_empty();
+    let Some(first) = rows().next().filter(|_| is_heard) else {
+        return told;
+    };
+    if let Source::Pool(name) = &first.row.source {
+        let mut sources = gathered
+            .layout
+            .sources
+            .iter()
+            .filter(|it| it.has(first.row.layer));
+        return match sources.find_map(|it| it.tellers.pools()?.status(name)) {
+            Some(pool) => told.of_pool(&item(pool)),
+            None => told,
+        };
+    }
+    if rows().all(|held| held.row.hidden == Some(Reason::NoAddress)) {
+        return told.without_public_address();
+    }
+    let failing = rows().filter(|held| held.row.hidden == Some(Reason::Down));
+    let mut failing: Vec<String> = failing.map(|held| held.owner.phrase()).collect();
+    failing.sort_unstable();
+    failing.dedup();
+    if failing.is_empty() {
+        told
+    } else {
+        told.with_failing(&failing)
+    }
+}
+
+/// A pool as people are told.
+fn item(pool: PoolStatus) -> PoolItem {
+    let targets = pool.targets.into_iter().map(|(target, cause)| TargetItem {
+        address: target.address.to_string(),
+        tier: usize::from(target.tier) + 1,
+        state: target.state.as_str().to_owned(),
+        votes_up: target.votes.up.into(),
+        votes_down: target.votes.down.into(),
+        cause,
+    });
+    PoolItem {
+        name: pool.name.to_string(),
+        addresses: pool.addresses.iter().map(ToString::to_string).collect(),
+        all_down: pool.is_all_down,
+        targets: targets.collect(),
+    }
+}

@@ -1,0 +1,126 @@
+//! What pools do to each response: weights, `answer N`, and short denials within zones.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_config::ServerBlock;
+use portolan_proto::{Message, Name, Rcode, Rdata, Reply, ReplyRecord, Rtype, Section};
+use portolan_server::{Finisher, Request};
+use portolan_target::{Pool, SHORT_TTL};
+
+use super::zones::{aliases, moved};
+use crate::addresses::of_rdata;
+use crate::zones_at_work::has_zones;
+
+/// The pools of a block, by name.
+#[derive(Debug)]
+struct Draw(HashMap<Name, Arc<Pool>>);
+
+/// The finisher of a block, if its pools need one: without it the block keeps the short way.
+pub(super) fn finisher(block: &ServerBlock) -> Option<Arc<dyn Finisher>> {
+    let has_zones = block.handlers().into_iter().any(has_zones);
+    let may_be_empty = |pool: &Pool| !pool.checks.is_empty() || pool.is_public();
+    if !block
+        .pool
+        .iter()
+        .any(|pool| pool.draws() || has_zones && may_be_empty(pool))
+    {
+        return None;
+    }
+    let (aliases, mut pools) = (aliases(block), HashMap::new());
+    for pool in block.pool.iter().map(|it| &it.value) {
+        for name in &pool.names {
+            pools.insert(name.clone(), Arc::clone(pool));
+            for other in aliases
+                .iter()
+                .filter_map(|(alias, zone)| moved(name, zone, alias))
+            {
+                pools.entry(other).or_insert_with(|| Arc::clone(pool));
+            }
+        }
+    }
+    Some(Arc::new(Draw(pools)))
+}
+
+// === impl Draw ===
+
+impl Draw {
+    /// The pool that has a name, or the closest wildcard above it.
+    fn find(&self, name: &Name) -> Option<&Arc<Pool>> {
+        self.0.get(name).or_else(|| {
+            let mut above = std::iter::successors(name.parent(), Name::parent);
+            above.find_map(|name| self.0.get(&name.wildcard_child()?))
+        })
+    }
+}
+
+impl Finisher for Draw {
+    fn finish(&self, request: &Request<'_>, response: &mut Message) {
+        let query = request.query;
+        if !matches!(query.qtype, Rtype::A | Rtype::AAAA) || response.rcode() != Rcode::NOERROR {
+            return;
+        }
+        let answers = |rtype| {
+            response
+                .records()
+                .filter(move |it| it.section == Section::Answer && it.rtype == rtype)
+        };
+        let target = answers(Rtype::CNAME)
+            .last()
+            .and_then(|alias| alias.rdata_name());
+        let Some(pool) = self.find(&target.unwrap_or_else(|| query.qname.to_name())) else {
+            return;
+        };
+        let count = answers(query.qtype).count();
+        if count == 0 {
+            response.cap_ttls(Section::Authority, SHORT_TTL);
+        } else if count > 1 && pool.draws() {
+            let mut reply = Reply::of(response);
+            draw(pool, &mut reply, query.qtype);
+            if let Some(drawn) = reply.to_message(query.question) {
+                *response = drawn;
+            }
+        }
+    }
+
+    fn choose(&self, request: &Request<'_>, reply: &mut Reply) {
+        let query = request.query;
+        if query.dnssec_ok()
+            && matches!(query.qtype, Rtype::A | Rtype::AAAA)
+            && let Some(first) = reply.records.iter().find(|it| is_answer(it, query.qtype))
+            && let Some(pool) = self.find(&first.owner).filter(|pool| pool.answer.is_some())
+        {
+            draw(pool, reply, query.qtype);
+        }
+    }
+}
+
+/// Puts drawn addresses in the place of those of an answer. What is signed loses none.
+fn draw(pool: &Pool, reply: &mut Reply, qtype: Rtype) {
+    let answers = || reply.records.iter().filter(|it| is_answer(it, qtype));
+    let addresses: Vec<IpAddr> = answers().filter_map(|it| of_rdata(&it.rdata)).collect();
+    let is_signed = reply
+        .records
+        .iter()
+        .any(|it| is_answer(it, Rtype::RRSIG) && it.rdata.starts_with(&qtype.0.to_be_bytes()));
+    let drawn = pool
+        .draw(&addresses, rand::random())
+        .filter(|drawn| !is_signed || drawn.len() == addresses.len());
+    let mut drawn = drawn.unwrap_or(addresses).into_iter();
+    reply.records.retain_mut(|record| {
+        if !is_answer(record, qtype) {
+            return true;
+        }
+        record.rdata.clear();
+        drawn
+            .next()
+            .inspect(|address| Rdata::from(*address).write_to(&mut record.rdata))
+            .is_some()
+    });
+}
+
+/// Whether a record is in the answer, and of a type.
+fn is_answer(record: &ReplyRecord, rtype: Rtype) -> bool {
+    record.section == Section::Answer && record.rtype == rtype
+}

@@ -1,0 +1,81 @@
+//! `/api/v1/wan`, and `/raw` as esddns has it.
+
+use std::future::ready;
+use std::time::SystemTime;
+
+use portolan_telemetry::admin::{Access, Handler, Method, Response, Route, Serves};
+use portolan_wan::Wan;
+use serde_json::{Value, json};
+
+use crate::turnover::now;
+
+/// All that is known of the public address.
+pub(crate) fn document(wan: &Wan) -> Value {
+    let [wan4, wan6] = wan.families().map(|family| {
+        let answers = family.answers.iter().map(|answer| {
+            json!({
+                "server": answer.server,
+                "address": answer.address.as_ref().ok().map(ToString::to_string),
+                "error": answer.address.clone().err(),
+                "seconds": answer.took.as_secs_f64(),
+            })
+        });
+        json!({
+            "address": family.address.map(|it| it.to_string()),
+            "since": family.since.map(date),
+            "last_round": family.last_round.map(date),
+            "quorum": family.has_quorum,
+            "answers": answers.collect::<Value>(),
+        })
+    });
+    json!({ "wan4": wan4, "wan6": wan6 })
+}
+
+/// The endpoint of esddns.
+pub(crate) fn route(wan: Wan) -> Route {
+    Route {
+        serves: Serves::PublicAddress,
+        path: "/raw",
+        method: Method::Get,
+        access: Access::Anyone,
+        refusal: None,
+        handler: Handler::new(move |_| ready(Response::Json(raw(&wan).to_string()))),
+    }
+}
+
+/// The IPv4 address, and the first record that points to it.
+fn raw(wan: &Wan) -> Value {
+    let [family, _] = wan.families();
+    let (record, is_in_sync) = wan.first_record().unzip();
+    let data = record.map_or_else(
+        || json!({}),
+        |record| {
+            let name = record.name.to_string();
+            let relative = name
+                .strip_suffix(&record.zone.to_string())
+                .unwrap_or(&name)
+                .trim_end_matches('.');
+            json!({
+                "rrset_name": if relative.is_empty() { "@" } else { relative },
+                "rrset_type": "A",
+                "rrset_ttl": record.ttl,
+                "rrset_values": [record.address.to_string()],
+                "rrset_href": "",
+            })
+        },
+    );
+    let address = family
+        .address
+        .map_or_else(|| json!({}), |it| it.to_string().into());
+    let polled = date(family.last_round.unwrap_or_else(now)).replace('T', " ");
+    json!({
+        "wan_ip_state": { "usable": family.address.is_some(), "IP": address },
+        "record_state": { "in_sync": is_in_sync == Some(true), "record_data": data },
+        "poll_date": polled.trim_end_matches('Z'),
+    })
+}
+
+/// A time in UTC (RFC 3339).
+fn date(time: SystemTime) -> String {
+    humantime::format_rfc3339_seconds(time).to_string()
+}

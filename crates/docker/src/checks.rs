@@ -1,0 +1,266 @@
+//! Health checks that labels ask for. Rows pass here on their way to the table, and those
+//! with an address that fails are marked as down.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_check::{Probe, Prober};
+use portolan_proto::Rdata;
+use portolan_table::{Change, Row, Source};
+use tokio::sync::watch;
+
+use crate::config::Config;
+use crate::host_ip::host_addresses;
+use crate::inventory::Inventory;
+use crate::labels::shown;
+
+/// The checks of the containers of one engine.
+pub(crate) struct Checks {
+    /// Sends probes, and tells when their results change.
+    prober: Option<(Prober, watch::Receiver<()>)>,
+    /// Whether addresses of other hosts may be probed.
+    may_leave: bool,
+    /// The containers that have a check.
+    containers: BTreeMap<Source, Checked>,
+    /// Whether it was said that names lack the public address.
+    has_warned: bool,
+}
+
+/// A container with a check.
+#[derive(Default)]
+struct Checked {
+    /// Its name, fit for a log.
+    name: String,
+    /// Its rows in each layer, without marks.
+    layers: Vec<Change>,
+    /// The addresses that these have.
+    targets: Vec<Target>,
+}
+
+/// An address of a container.
+struct Target {
+    /// The address.
+    address: IpAddr,
+    /// Its probe, unless it may not be probed.
+    probe: Option<Arc<Probe>>,
+    /// Whether its rows are marked.
+    is_down: bool,
+}
+
+/// Most addresses that are probed for one engine.
+const MAX_PROBES: usize = 1_024;
+
+// === impl Checks ===
+
+impl Checks {
+    /// None yet.
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            prober: config
+                .prober
+                .as_ref()
+                .map(|prober| (prober.clone(), prober.changes())),
+            may_leave: config.checks_anywhere,
+            containers: BTreeMap::new(),
+            has_warned: false,
+        }
+    }
+
+    /// Starts and ends probes as changes ask for, and marks their rows.
+    pub(crate) fn pass(&mut self, changes: &mut [Change], inventory: &Inventory) {
+        let mut interfaces = None;
+
+        for change in changes {
+            let (Source::Container { id, name, .. }, Some((prober, _))) =
+                (&change.source, &self.prober)
+            else {
+                continue;
+            };
+            if change.rows.first().is_some_and(Row::is_placeholder)
+                && !std::mem::replace(&mut self.has_warned, true)
+            {
+                tracing::warn!(plugin = "docker-cluster", container = %shown(name), "names have no address until wan-address has found the public one");
+            }
+            let mut checked = self.containers.remove(&change.source).unwrap_or_default();
+            let Some((label, mut own)) = inventory.check_of(id) else {
+                continue;
+            };
+            checked.name = shown(name);
+            own.extend(
+                interfaces
+                    .get_or_insert_with(host_addresses)
+                    .iter()
+                    .map(|it| it.address),
+            );
+            let others = self.containers.values().flat_map(|it| &it.targets);
+            let room = MAX_PROBES.saturating_sub(others.filter(|it| it.probe.is_some()).count());
+            checked.take(change, room, &|address| {
+                permit(address, &own, self.may_leave)?;
+                Ok(prober.probe(address, &label.check, label.timing))
+            });
+            checked.mark(change);
+            if !checked.targets.is_empty() {
+                self.containers.insert(change.source.clone(), checked);
+            }
+        }
+    }
+
+    /// Waits for results, and gives the changes that follow from them. Cancel safe.
+    pub(crate) async fn changed(&mut self) -> Vec<Change> {
+        match &mut self.prober {
+            Some((_, results)) if !self.containers.is_empty() => drop(results.changed().await),
+            _ => std::future::pending().await,
+        }
+        let mut changes = Vec::new();
+        for checked in self.containers.values_mut() {
+            if checked.look() {
+                for mut change in checked.layers.iter().cloned() {
+                    checked.mark(&mut change);
+                    changes.push(change);
+                }
+            }
+        }
+        changes
+    }
+}
+
+// === impl Checked ===
+
+impl Checked {
+    /// Takes the rows of one layer, and has `room` addresses probed at most.
+    fn take(
+        &mut self,
+        change: &Change,
+        room: usize,
+        probe: &dyn Fn(IpAddr) -> Result<Arc<Probe>, &'static str>,
+    ) {
+        self.layers.retain(|it| it.layer != change.layer);
+        self.layers.push(change.clone());
+        let addresses = || {
+            self.layers
+                .iter()
+                .flat_map(|it| &it.rows)
+                .filter_map(address_of)
+        };
+        self.targets
+            .retain(|it| addresses().any(|address| address == it.address));
+        let mut refusal = None;
+        for address in addresses() {
+            if self.targets.iter().all(|it| it.address != address) {
+                let probe = if self.targets.len() < room {
+                    probe(address)
+                } else {
+                    Err("too many addresses are checked")
+                };
+                let probe = probe
+                    .inspect_err(|why| refusal = Some((address, *why)))
+                    .ok();
+                let is_down = probe
+                    .as_ref()
+                    .is_some_and(|it| it.health().is_up == Some(false));
+                self.targets.push(Target {
+                    address,
+                    probe,
+                    is_down,
+                });
+            }
+        }
+        if let Some((address, why)) = refusal {
+            tracing::warn!(plugin = "docker-cluster", container = self.name, %address, "address is not checked: {why}");
+        }
+    }
+
+    /// Looks at the probes. Says whether an address has gone down or come back.
+    fn look(&mut self) -> bool {
+        let (container, mut has_changed) = (&self.name, false);
+        for Target {
+            address,
+            probe,
+            is_down,
+        } in &mut self.targets
+        {
+            let Some(probe) = probe
+                .as_ref()
+                .filter(|it| it.health().is_up == Some(*is_down))
+            else {
+                continue;
+            };
+            (*is_down, has_changed) = (!*is_down, true);
+            if *is_down {
+                tracing::warn!(plugin = "docker-cluster", container, %address, check = %probe.check(), cause = probe.cause(), "target is down");
+            } else {
+                tracing::info!(plugin = "docker-cluster", container, %address, "target is up");
+            }
+        }
+        has_changed
+    }
+
+    /// Marks the rows whose addresses are down.
+    fn mark(&self, change: &mut Change) {
+        for row in &mut change.rows {
+            if self
+                .targets
+                .iter()
+                .any(|it| it.is_down && Some(it.address) == address_of(row))
+            {
+                *row = row.clone().down();
+            }
+        }
+    }
+}
+
+/// The address of a row of a container that runs.
+fn address_of(row: &Row) -> Option<IpAddr> {
+    match row.rdata {
+        _ if row.is_standby() => None,
+        Rdata::A(v4) => Some(v4.into()),
+        Rdata::Aaaa(v6) => Some(v6.into()),
+        Rdata::Cname(_) | Rdata::Ptr(_) => None,
+    }
+}
+
+/// Whether a label may have an address probed. `own` are those of this host and the container.
+fn permit(address: IpAddr, own: &[IpAddr], may_leave: bool) -> Result<(), &'static str> {
+    let address = address.to_canonical();
+    // The metadata services of clouds are link-local.
+    let is_link_local = match address {
+        IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast(),
+        IpAddr::V6(v6) => v6.is_unicast_link_local(),
+    };
+    if is_link_local || address.is_multicast() || address.is_unspecified() {
+        return Err("link-local, multicast and unspecified addresses never are");
+    }
+    if !(may_leave || address.is_loopback() || own.contains(&address)) {
+        return Err("it is not of this host; 'label_checks any' allows that");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn p14_a_metadata_address_is_never_permitted() {
+        for text in [
+            "169.254.169.254",
+            "::ffff:169.254.169.254",
+            "fe80::1",
+            "224.0.0.1",
+            "255.255.255.255",
+            "::ffff:0.0.0.0",
+        ] {
+            let address = text.parse().unwrap();
+            assert!(permit(address, &[address], true).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn other_hosts_take_the_word_of_the_operator() {
+        let [own, other] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
+        assert!(permit(own, &[own], false).is_ok());
+        assert!(permit(other, &[own], false).is_err());
+        assert!(permit(other, &[own], true).is_ok());
+    }
+}

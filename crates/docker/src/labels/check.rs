@@ -1,0 +1,111 @@
+//! The label that asks for a health check.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_proto::Name;
+use portolan_target::{Check, Timing};
+use portolan_text::unquoted;
+
+/// Label with a health check, such as `http:8080/healthz interval=5s`.
+pub(super) const CHECK_LABEL: &str = "portolan.check";
+
+/// The check that a container asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LabelCheck {
+    /// What is asked.
+    pub(crate) check: Arc<Check>,
+    /// How often.
+    pub(crate) timing: Timing,
+}
+
+/// Longest label, in octets.
+const MAX_TEXT: usize = 2_048;
+
+/// Reads the label of a container whose first name is `name`.
+pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> {
+    let mut options = unquoted(text).split_whitespace();
+    let first = options
+        .next()
+        .filter(|_| text.len() <= MAX_TEXT)
+        .and_then(|it| it.split_once(':'));
+    let (kind, port) = first.ok_or("write a check such as tcp:5432 or http:8080/healthz")?;
+    let (mut words, mut timing, mut timeout) = (vec![kind, port], Timing::default(), None);
+    let time = |text, least, most| {
+        let range = Duration::from_millis(least)..=Duration::from_secs(most);
+        humantime::parse_duration(text)
+            .ok()
+            .filter(|time| range.contains(time))
+    };
+    let count = |text: &str| {
+        text.parse()
+            .ok()
+            .filter(|it| (1..=100).contains(it))
+            .ok_or("rise and fall are 1 to 100")
+    };
+    for option in options {
+        match option.split_once('=') {
+            Some(("interval", text)) => {
+                timing.interval = time(text, 1_000, 3_600).ok_or("an interval is 1s to 1h")?;
+            }
+            Some(("timeout", text)) => {
+                timeout = Some(time(text, 100, 10).ok_or("a timeout is 100ms to 10s")?);
+            }
+            Some(("rise", text)) => timing.rise = count(text)?,
+            Some(("fall", text)) => timing.fall = count(text)?,
+            Some(("status", text)) if kind.starts_with("http") => words.extend(["status", text]),
+            None if (kind, option) == ("https", "insecure") => words.push(option),
+            _ => {
+                return Err(
+                    "the options are interval=, timeout=, rise=, fall=, status= and insecure",
+                );
+            }
+        }
+    }
+    let check = Check::parse(&words, name).map_err(|error| error.remedy)?;
+    Ok(LabelCheck {
+        check: Arc::new(check),
+        timing: timing.with_timeout(timeout)?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_follow_the_check() {
+        let label = read(
+            "\"https:8443/up  status=204 interval=1s fall=1 insecure\"",
+            &"app.lan".parse().unwrap(),
+        )
+        .unwrap();
+        assert_eq!(
+            label.check.canonical(),
+            "https 8443/up 204-204 app.lan true "
+        );
+        assert_eq!(
+            (label.timing.timeout.as_millis(), label.timing.fall),
+            (500, 1)
+        );
+    }
+
+    #[test]
+    fn a_label_cannot_read_bodies_or_flood() {
+        for text in [
+            "",
+            "80",
+            "exec:ls",
+            "tcp:0",
+            "http://app/",
+            "http:80 body=x",
+            "http:80 host=x",
+            "http:80/\u{1b}",
+            "tcp:80 interval=10ms",
+            "tcp:80 interval=1h timeout=1m",
+            "tcp:80 fall=0",
+        ] {
+            assert!(read(text, &Name::root()).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! From the states of its targets to what a pool answers.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use portolan_target::{AllDown, Pool, Public, SHORT_TTL};
+use tokio::time::Instant;
+
+use crate::status::{State, TargetStatus};
+
+/// What a pool answers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Answer {
+    /// The addresses, of both families.
+    pub(crate) addresses: Vec<IpAddr>,
+    /// Their TTL in seconds.
+    pub(crate) ttl: u32,
+    /// Whether `all_down` has decided.
+    pub(crate) is_all_down: bool,
+    /// Until when the TTL is short because the addresses have changed.
+    pub(crate) short_until: Option<Instant>,
+}
+
+// === impl Answer ===
+
+impl Answer {
+    /// The answer that follows this one. `targets` are in the order of their tiers.
+    pub(crate) fn next(
+        &self,
+        pool: &Pool,
+        targets: &[TargetStatus],
+        public: &Public,
+        now: Instant,
+    ) -> Self {
+        let usable = [State::Up, State::Unknown];
+        // Too few targets that are up are still better than those that are down.
+        let up =
+            first_tier(targets, &usable, pool.min_up).or_else(|| first_tier(targets, &usable, 1));
+        let is_all_down = up.is_none() && !targets.is_empty();
+        let addresses = match is_all_down {
+            true => self.instead(pool, targets, public),
+            false => up.unwrap_or_default(),
+        };
+        let is_first = self.addresses.is_empty() && !self.is_all_down;
+        let short_until = match addresses == self.addresses || is_first {
+            true => self.short_until.filter(|until| now < *until),
+            false => Some(now + Duration::from_secs(pool.ttl.into())),
+        };
+        let is_short = short_until.is_some() || targets.iter().any(|it| it.is_in_doubt);
+        Self {
+            addresses,
+            ttl: if is_short {
+                pool.ttl.min(SHORT_TTL)
+            } else {
+                pool.ttl
+            },
+            is_all_down,
+            short_until,
+        }
+    }
+
+    /// What is answered when no target is up.
+    fn instead(&self, pool: &Pool, targets: &[TargetStatus], public: &Public) -> Vec<IpAddr> {
+        let mut last = self.addresses.clone();
+        last.retain(|address| {
+            targets
+                .iter()
+                .any(|it| it.address == *address && it.state != State::Off)
+        });
+        match &pool.all_down {
+            AllDown::Instead(others) => public.resolve(others),
+            AllDown::Last if !last.is_empty() => last,
+            AllDown::All | AllDown::Last => {
+                first_tier(targets, &[State::Down], 1).unwrap_or_default()
+            }
+        }
+    }
+}
+
+/// The targets in some states, of the first tier that has `least` of them in one family.
+fn first_tier(targets: &[TargetStatus], states: &[State], least: u8) -> Option<Vec<IpAddr>> {
+    targets
+        .chunk_by(|one, next| one.tier == next.tier)
+        .find_map(|tier| {
+            let chosen = tier.iter().filter(|it| states.contains(&it.state));
+            let addresses: Vec<IpAddr> = chosen.map(|it| it.address).collect();
+            let v4 = addresses.iter().filter(|it| it.is_ipv4()).count();
+            (v4.max(addresses.len() - v4) >= least.into()).then_some(addresses)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_target::{Tally, Target};
+
+    use super::*;
+
+    /// Three targets of IPv4 and one of IPv6, then two of a backup.
+    const ADDRESSES: [&str; 6] = [
+        "192.0.2.0",
+        "192.0.2.1",
+        "192.0.2.2",
+        "2001:db8::3",
+        "192.0.2.4",
+        "192.0.2.5",
+    ];
+
+    #[test]
+    fn p1_p7_p8_p11_the_first_tier_with_enough_targets_answers_alone() {
+        for (states, min_up, served) in [
+            ("??????", 1, "0123"),
+            ("-+--++", 1, "1"),
+            ("----++", 1, "45"),
+            ("+++-++", 1, "012"),
+            ("---+++", 1, "3"),
+            ("+--+++", 2, "45"),
+            ("+----+", 2, "0"),
+            ("o+++++", 1, "123"),
+            ("oooo--", 1, "45"),
+            ("oooooo", 1, ""),
+        ] {
+            let pool = Pool {
+                min_up,
+                ..Pool::new(Vec::new())
+            };
+            assert_eq!(after(&pool, &[(0, states)]).0, served, "{states}");
+        }
+    }
+
+    #[test]
+    fn p2_all_down_holds_for_hours() {
+        let other = Target::Fixed([192, 0, 2, 9].into());
+        for (all_down, served) in [
+            (AllDown::All, "0123"),
+            (AllDown::Last, "4"),
+            (AllDown::Instead(Vec::new()), ""),
+            (AllDown::Instead(vec![other]), "9"),
+        ] {
+            let pool = Pool {
+                all_down,
+                ..Pool::new(Vec::new())
+            };
+            let steps = [
+                (0, "----+-"),
+                (10, "------"),
+                (3_600, "------"),
+                (36_000, "------"),
+            ];
+            assert_eq!(after(&pool, &steps), (served.to_owned(), 30));
+        }
+    }
+
+    #[test]
+    fn p4_the_ttl_is_short_in_doubt_and_after_a_change() {
+        let steps = [
+            (0, "++++++"),
+            (1, "~+++++"),
+            (2, "++++++"),
+            (3, "-+++++"),
+            (32, "-+++++"),
+            (33, "-+++++"),
+        ];
+        let ttls = [1, 2, 3, 4, 5, 6].map(|count| after(&Pool::new(Vec::new()), &steps[..count]).1);
+        assert_eq!(ttls, [30, 5, 30, 5, 5, 30]);
+    }
+
+    /// The last digit of each address, and the TTL, after states at some seconds.
+    fn after(pool: &Pool, steps: &[(u64, &str)]) -> (String, u32) {
+        let (start, mut answer) = (Instant::now(), Answer::default());
+        for (second, states) in steps {
+            let targets = states
+                .chars()
+                .enumerate()
+                .map(|(index, state)| TargetStatus {
+                    address: ADDRESSES[index].parse().unwrap(),
+                    tier: u8::from(index > 3),
+                    state: match state {
+                        '?' => State::Unknown,
+                        '-' => State::Down,
+                        'o' => State::Off,
+                        _ => State::Up,
+                    },
+                    votes: Tally::default(),
+                    is_in_doubt: state == '~',
+                });
+            answer = answer.next(
+                pool,
+                &targets.collect::<Vec<_>>(),
+                &Public::default(),
+                start + Duration::from_secs(*second),
+            );
+        }
+        (
+            answer
+                .addresses
+                .iter()
+                .filter_map(|it| it.to_string().pop())
+                .collect(),
+            answer.ttl,
+        )
+    }
+}

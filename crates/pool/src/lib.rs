@@ -1,0 +1,23 @@
+//! Pools: names that have those of their addresses that answer.
+//!
+//! ```text
+//! probes ---------+
+//! votes ----------+--> state of each target --> answer --> rows of the table
+//! public address -+
+//! ```
+//!
+//! Queries read the table as for any other name. Weights and `answer N` are applied to each
+//! response, by [`portolan_target::Pool::draw`].
+
+#![forbid(unsafe_code)]
+
+mod answer;
+mod group;
+mod metrics;
+mod pools;
+mod running;
+mod status;
+
+pub use group::Group;
+pub use pools::{Outlet, Pools};
+pub use status::{PoolStatus, State, TargetStatus};

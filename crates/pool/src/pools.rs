@@ -1,0 +1,168 @@
+//! All pools of the process, and the task that keeps those of one block up to date.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use portolan_check::Prober;
+use portolan_feed::Wishes;
+use portolan_table::{Batch, Change, LayerId, Source};
+use portolan_target::{Ballot, Count, Pool, Public};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
+
+use crate::group::Group;
+use crate::running::Running;
+use crate::status::PoolStatus;
+
+/// All pools of the process. Clones are the same.
+#[derive(Clone)]
+pub struct Pools {
+    /// Sends their probes.
+    prober: Prober,
+    /// The public address.
+    public: watch::Receiver<Public>,
+    /// What other members say.
+    count: watch::Sender<Count>,
+    /// Those that are served. Changes as well whenever their votes may have.
+    served: watch::Sender<Vec<Arc<Group>>>,
+}
+
+/// Where the addresses of pools go.
+pub struct Outlet {
+    /// Their layer of the table.
+    pub layer: LayerId,
+    /// The table.
+    pub table: mpsc::Sender<Batch>,
+    /// Takes what other servers are told, if they are.
+    pub wishes: Option<Wishes>,
+    /// Called once the first rows are visible.
+    pub loaded: Option<Box<dyn FnOnce() + Send>>,
+}
+
+// === impl Pools ===
+
+impl Pools {
+    /// None yet.
+    pub fn new(prober: Prober, public: watch::Receiver<Public>) -> Self {
+        Self {
+            prober,
+            public,
+            count: watch::Sender::default(),
+            served: watch::Sender::default(),
+        }
+    }
+
+    /// The pools of a block. Each goes on from what one of its name answers now, so that
+    /// `all_down last` outlasts a reload.
+    pub fn group(&self, pools: &[Arc<Pool>]) -> Arc<Group> {
+        let mut before = BTreeMap::new();
+        for group in self.served.borrow().iter() {
+            before.extend(
+                group
+                    .lock()
+                    .iter()
+                    .map(|it| (Arc::clone(&it.name), it.answer.clone())),
+            );
+        }
+        let pools = pools.iter().map(|pool| {
+            let mut running = Running::new(Arc::clone(pool));
+            running.answer = before.get(&running.name).cloned().unwrap_or_default();
+            running
+        });
+        Arc::new(Group(Mutex::new(pools.collect())))
+    }
+
+    /// Keeps the rows of a group up to date, until the table is gone.
+    pub async fn run(mut self, group: Arc<Group>, mut outlet: Outlet) {
+        let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
+        loop {
+            let changes = self.update(&group, &outlet);
+            self.served.send_modify(|_| ());
+            let batch = Batch {
+                changes,
+                published: outlet.loaded.take(),
+            };
+            if !batch.changes.is_empty() && outlet.table.send(batch).await.is_err() {
+                return;
+            }
+            let due = group
+                .lock()
+                .iter()
+                .filter_map(|it| it.answer.short_until)
+                .min();
+            tokio::select! {
+                _ = probes.changed() => {}
+                _ = votes.changed() => {}
+                Ok(()) = self.public.changed() => {}
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            }
+        }
+    }
+
+    /// These are the groups that are shown and that vote from now on.
+    pub fn serve(&self, groups: Vec<Arc<Group>>) {
+        self.served.send_replace(groups);
+    }
+
+    /// How each pool is.
+    pub fn statuses(&self) -> Vec<PoolStatus> {
+        let mut all = Vec::new();
+        for group in self.served.borrow().iter() {
+            all.extend(group.lock().iter().map(Running::status));
+        }
+        all
+    }
+
+    /// Exchanges votes with a member of a cluster, for ever.
+    pub async fn vote(self, ballot: watch::Sender<Ballot>, mut count: watch::Receiver<Count>) {
+        let mut served = self.served.subscribe();
+        served.mark_changed();
+        count.mark_changed();
+        loop {
+            tokio::select! {
+                _ = served.changed() => {
+                    let mut votes = Ballot::new();
+                    for group in served.borrow().iter() {
+                        votes.extend(group.lock().iter().flat_map(Running::votes));
+                    }
+                    ballot.send_if_modified(|known| std::mem::replace(known, votes) != *known);
+                }
+                Ok(()) = count.changed() => self.hear(count.borrow().clone()),
+            }
+        }
+    }
+
+    /// Takes what other members say.
+    pub fn hear(&self, count: Count) {
+        let abstains = count.abstains;
+        match (self.count.send_replace(count).abstains, abstains) {
+            (false, true) => tracing::warn!(
+                plugin = "pool",
+                "this member abstains: it sees most targets down that others see up"
+            ),
+            (true, false) => tracing::info!(plugin = "pool", "this member votes again"),
+            _ => {}
+        }
+    }
+
+    /// Looks at each pool of a group, and gives the rows that have changed.
+    fn update(&self, group: &Group, outlet: &Outlet) -> Vec<Change> {
+        let public = *self.public.borrow();
+        let (count, now) = (self.count.borrow(), Instant::now());
+        let mut changes = Vec::new();
+        for running in group.lock().iter_mut() {
+            if running.update(&self.prober, &public, &count, now) {
+                let source = Source::Pool(Arc::clone(&running.name));
+                if let Some(wishes) = &outlet.wishes {
+                    wishes.note(&source, running.wishes(&public));
+                }
+                changes.push(Change {
+                    layer: outlet.layer,
+                    source,
+                    rows: running.rows(),
+                });
+            }
+        }
+        changes
+    }
+}

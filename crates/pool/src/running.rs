@@ -1,0 +1,260 @@
+//! One pool at work: its probes, and what follows from them.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_check::{Probe, Prober};
+use portolan_feed::{Ground, Wish};
+use portolan_table::Row;
+use portolan_target::{Count, Pool, Public, Tally};
+use tokio::time::Instant;
+
+use crate::answer::Answer;
+use crate::status::{PoolStatus, State, TargetStatus};
+
+/// A pool at work.
+pub(crate) struct Running {
+    /// What it is told.
+    pub(crate) pool: Arc<Pool>,
+    /// Its first name, without the final dot.
+    pub(crate) name: Arc<str>,
+    /// What it answers.
+    pub(crate) answer: Answer,
+    /// Its targets whose addresses are known.
+    targets: Vec<Probed>,
+    /// The public address that these were made with.
+    public: Option<Public>,
+}
+
+/// A target and its probes.
+struct Probed {
+    /// How it is.
+    status: TargetStatus,
+    /// One for each check.
+    probes: Vec<Arc<Probe>>,
+    /// What other members know it by, if they vote on it.
+    digest: Option<u64>,
+    /// What the probes say together.
+    vote: Option<bool>,
+}
+
+// === impl Running ===
+
+impl Running {
+    /// A pool that has not begun.
+    pub(crate) fn new(pool: Arc<Pool>) -> Self {
+        let name = pool
+            .names
+            .first()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        Self {
+            pool,
+            name: name.trim_end_matches('.').into(),
+            answer: Answer::default(),
+            targets: Vec::new(),
+            public: None,
+        }
+    }
+
+    /// Takes what is known now. Says whether its rows may be others.
+    pub(crate) fn update(
+        &mut self,
+        prober: &Prober,
+        public: &Public,
+        count: &Count,
+        now: Instant,
+    ) -> bool {
+        let before = self.public.replace(*public);
+        let is_new = before.is_none_or(|before| before != *public && self.pool.is_public());
+        if is_new {
+            self.targets = self.probe(prober, public);
+        }
+        let mut has_changed = is_new || self.answer.short_until.is_some_and(|until| until <= now);
+        for target in &mut self.targets {
+            let before = target.status;
+            target.update(count, self.pool.agree);
+            has_changed |= before != target.status;
+            if !is_new {
+                target.log(&self.name, before.state);
+            }
+        }
+        if !has_changed {
+            return false;
+        }
+        let targets: Vec<_> = self.targets.iter().map(|it| it.status).collect();
+        let next = self.answer.next(&self.pool, &targets, public, now);
+        if next.is_all_down && !self.answer.is_all_down {
+            tracing::warn!(plugin = "pool", pool = &*self.name, answer = ?next.addresses, "all targets are down");
+        }
+        std::mem::replace(&mut self.answer, next) != self.answer || is_new
+    }
+
+    /// Its rows for the table.
+    pub(crate) fn rows(&self) -> Vec<Row> {
+        let Answer { addresses, ttl, .. } = &self.answer;
+        let mut rows = Vec::new();
+        for name in &self.pool.names {
+            rows.extend(addresses.iter().map(|&address| Row {
+                owner: name.clone(),
+                rdata: address.into(),
+                ttl: *ttl,
+            }));
+            rows.extend(addresses.is_empty().then(|| Row::placeholder(name.clone())));
+        }
+        rows
+    }
+
+    /// What other servers are told. A name without addresses stays there as it is, so a
+    /// restart does not publish a backup while the public address is looked for.
+    pub(crate) fn wishes(&self, public: &Public) -> Vec<Wish> {
+        let is_waiting = public.is_unknown()
+            && self
+                .pool
+                .targets
+                .iter()
+                .any(|it| it.tier == 0 && it.target.is_public());
+        let addresses = if is_waiting {
+            &[]
+        } else {
+            &self.answer.addresses[..]
+        };
+        let wish = |name| Wish {
+            name,
+            data: addresses.iter().map(|it| (*it).into()).collect(),
+            ttl: Some(self.pool.ttl),
+            proxied: None,
+            publishers: Vec::new(),
+            ground: Ground::Written,
+        };
+        self.pool.names.iter().cloned().map(wish).collect()
+    }
+
+    /// Its part of this member's ballot.
+    pub(crate) fn votes(&self) -> impl Iterator<Item = (u64, Option<bool>)> {
+        self.targets
+            .iter()
+            .filter_map(|it| Some((it.digest?, it.vote)))
+    }
+
+    /// How it is.
+    pub(crate) fn status(&self) -> PoolStatus {
+        let cause = |target: &Probed| {
+            target
+                .failure()
+                .map(|(check, cause)| format!("{check}: {cause}"))
+        };
+        PoolStatus {
+            name: Arc::clone(&self.name),
+            addresses: self.answer.addresses.clone(),
+            is_all_down: self.answer.is_all_down,
+            targets: self
+                .targets
+                .iter()
+                .map(|it| (it.status, cause(it)))
+                .collect(),
+        }
+    }
+
+    /// Has the addresses probed that its targets stand for.
+    fn probe(&self, prober: &Prober, public: &Public) -> Vec<Probed> {
+        let pool = &self.pool;
+        let mut targets: Vec<Probed> = Vec::with_capacity(pool.targets.len());
+        for listed in &pool.targets {
+            let checks = if listed.is_off { &[] } else { &pool.checks[..] };
+            for address in public.resolve(&[listed.target]) {
+                if targets.iter().any(|it| it.status.address == address) {
+                    continue;
+                }
+                targets.push(Probed {
+                    status: TargetStatus {
+                        address,
+                        tier: listed.tier,
+                        state: if listed.is_off { State::Off } else { State::Up },
+                        votes: Tally::default(),
+                        is_in_doubt: false,
+                    },
+                    probes: checks
+                        .iter()
+                        .map(|check| prober.probe(address, check, pool.timing))
+                        .collect(),
+                    digest: (pool.agree.is_some() && !checks.is_empty())
+                        .then(|| self.digest(address)),
+                    vote: None,
+                });
+            }
+        }
+        targets
+    }
+
+    /// What members know a target by: the sum of an FNV-1a hash for each check, so that the
+    /// order of checks does not matter.
+    fn digest(&self, address: IpAddr) -> u64 {
+        let hashes = self.pool.checks.iter().map(|check| {
+            let text = format!("{} {address} {}", self.name, check.canonical());
+            text.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, octet| {
+                (hash ^ u64::from(octet)).wrapping_mul(0x0100_0000_01b3)
+            })
+        });
+        hashes.fold(0, u64::wrapping_add)
+    }
+}
+
+// === impl Probed ===
+
+impl Probed {
+    /// Looks at the probes and the votes.
+    fn update(&mut self, count: &Count, agree: Option<u8>) {
+        if self.probes.is_empty() {
+            return;
+        }
+        (self.vote, self.status.is_in_doubt) = (Some(true), false);
+        for health in self.probes.iter().map(|probe| probe.health()) {
+            self.status.is_in_doubt |= health.is_in_doubt();
+            if self.vote != Some(false) && health.is_up != Some(true) {
+                self.vote = health.is_up;
+            }
+        }
+        let tally = |vote| match self.digest {
+            Some(digest) => count.tally(digest, vote),
+            None => Count::default().tally(0, vote),
+        };
+        self.status.votes = tally(self.vote);
+        // Until it knows, a member that has just started does not leave it to one that is cut off.
+        self.status.state = match tally(self.vote.or(Some(true))).is_up(agree.unwrap_or(100)) {
+            Some(false) => State::Down,
+            _ if self.vote.is_none() => State::Unknown,
+            _ => State::Up,
+        };
+    }
+
+    /// The first check that fails here, and why.
+    fn failure(&self) -> Option<(String, String)> {
+        self.probes.iter().find_map(|probe| {
+            probe
+                .cause()
+                .map(|cause| (probe.check().to_string(), cause))
+        })
+    }
+
+    /// Says that it has gone down, or come back.
+    fn log(&self, pool: &str, before: State) {
+        let TargetStatus {
+            address,
+            state,
+            votes,
+            ..
+        } = self.status;
+        if (before == State::Down) == (state == State::Down) {
+            return;
+        }
+        let votes = format!("{} up, {} down", votes.up, votes.down);
+        if state == State::Down {
+            let (check, cause) = self.failure().unzip();
+            let cause = cause.as_deref().unwrap_or("other members see it down");
+            tracing::warn!(plugin = "pool", pool, %address, check, cause, votes, "target is down");
+        } else {
+            tracing::info!(plugin = "pool", pool, %address, votes, "target is up");
+        }
+    }
+}

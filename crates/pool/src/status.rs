@@ -1,0 +1,61 @@
+//! How pools and their targets are.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_target::Tally;
+
+/// How a pool is.
+#[derive(Clone, Debug)]
+pub struct PoolStatus {
+    /// Its first name, without the final dot.
+    pub name: Arc<str>,
+    /// What it answers with.
+    pub addresses: Vec<IpAddr>,
+    /// Whether `all_down` decides that.
+    pub is_all_down: bool,
+    /// Its targets, each with the check that fails here and the cause.
+    pub targets: Vec<(TargetStatus, Option<String>)>,
+}
+
+/// How a target is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TargetStatus {
+    /// Its address.
+    pub address: IpAddr,
+    /// Its tier, from 0.
+    pub tier: u8,
+    /// Its state, by the votes.
+    pub state: State,
+    /// The votes that count, that of this server among them.
+    pub votes: Tally,
+    /// Whether the last probes from here contradict those before.
+    pub is_in_doubt: bool,
+}
+
+/// The state of a target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// Probes have not decided yet. It is served.
+    Unknown,
+    /// It passes its checks, or has none.
+    Up,
+    /// It fails one.
+    Down,
+    /// It was taken out by hand.
+    Off,
+}
+
+// === impl State ===
+
+impl State {
+    /// In a word.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Unknown => "unknown",
+            Self::Up => "up",
+            Self::Down => "down",
+            Self::Off => "off",
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Which addresses may be the public one.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use portolan_target::{HostAddress, Public, WanSettings};
+
+/// What is made of the address that a server has seen, or why it is refused.
+pub(crate) fn accept(
+    seen: IpAddr,
+    settings: &WanSettings,
+    host: &[HostAddress],
+) -> Result<IpAddr, &'static str> {
+    if seen.is_unspecified() || seen.is_multicast() || !(settings.allows_private || is_global(seen))
+    {
+        return Err("not globally reachable");
+    }
+    match seen {
+        IpAddr::V4(_) if !settings.allows_private && is_behind_carrier(host) => {
+            Err("shared with others by carrier-grade NAT")
+        }
+        IpAddr::V4(_) => Ok(seen),
+        IpAddr::V6(v6) => {
+            let stable = stable(v6, host)
+                .ok_or("temporary or deprecated, and its prefix has no stable address")?;
+            let public = Public {
+                v4: None,
+                v6: Some(stable),
+                prefix: settings.prefix,
+            };
+            Ok(settings
+                .suffix
+                .and_then(|suffix| public.with_host(suffix))
+                .unwrap_or(stable)
+                .into())
+        }
+    }
+}
+
+/// Whether an address is globally reachable unicast (RFC 6890).
+pub(crate) fn is_global(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(v4) => {
+            let is_reserved = matches!(
+                v4.octets(),
+                [0 | 127 | 224.., ..] | [192, 0, 0, _] | [192, 88, 99, _] | [198, 18 | 19, ..]
+            );
+            !(is_reserved
+                || is_shared(v4)
+                || v4.is_private()
+                || v4.is_link_local()
+                || v4.is_documentation())
+        }
+        IpAddr::V6(v6) => {
+            !matches!(v6.segments(), [..=0x1fff | 0x2002 | 0x4000.., ..] | [0x2001, ..0x0200 | 0x0db8, ..] | [0x3fff, ..0x1000, ..])
+        }
+    }
+}
+
+/// Whether an address is one that carriers use behind their NAT (RFC 6598).
+fn is_shared(address: Ipv4Addr) -> bool {
+    matches!(address.octets(), [100, 64..=127, ..])
+}
+
+/// Whether the interface of the default route has such an address.
+fn is_behind_carrier(host: &[HostAddress]) -> bool {
+    let routed = host.iter().find(|it| it.is_routed && it.address.is_ipv4());
+    let mut beside = host
+        .iter()
+        .filter(|it| routed.is_some_and(|routed| routed.interface == it.interface));
+    beside.any(|it| matches!(it.address, IpAddr::V4(v4) if is_shared(v4)))
+}
+
+/// The address itself, or the stable one of its prefix if it is not to stay (RFC 8981).
+fn stable(seen: Ipv6Addr, host: &[HostAddress]) -> Option<Ipv6Addr> {
+    if !host.iter().any(|it| it.address == seen && !it.is_stable) {
+        return Some(seen);
+    }
+    let neighbors = host.iter().filter_map(|it| match it.address {
+        IpAddr::V6(v6) if it.is_stable && v6.to_bits() >> 64 == seen.to_bits() >> 64 => Some(v6),
+        _ => None,
+    });
+    neighbors.min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn w4_only_what_is_globally_reachable_is_taken() {
+        let refused = "0.0.0.0 10.0.0.1 100.64.0.1 127.0.0.1 169.254.0.1 172.31.0.1 192.0.0.9 192.0.2.1 \
+                       192.88.99.1 192.168.1.2 198.19.0.1 198.51.100.1 203.0.113.1 240.0.0.1 \
+                       ::ffff:1.2.3.4 fd00::1 2001:1ff::1 2001:db8::1 2002::1 3fff:fff::1";
+        for address in refused.split(' ') {
+            assert_eq!(taken(address, &[]), None, "{address}");
+        }
+        for address in ["1.2.3.4", "100.128.0.1", "2001:200::1", "3fff:1000::1"] {
+            assert_eq!(taken(address, &[]).as_deref(), Some(address));
+        }
+    }
+
+    #[test]
+    fn carrier_grade_nat_counts_only_on_the_default_route() {
+        assert!(taken("1.2.3.4", &[("100.64.0.2", "eth0", true)]).is_none());
+        assert!(
+            taken(
+                "1.2.3.4",
+                &[("10.0.0.2", "eth0", true), ("100.64.0.2", "vpn0", true)]
+            )
+            .is_some()
+        );
+    }
+
+    #[test]
+    fn a_temporary_address_is_replaced_by_the_stable_one_of_its_prefix() {
+        let host = [
+            ("3000::77", "eth0", false),
+            ("3001::77", "eth0", false),
+            ("3000::1", "eth0", true),
+        ];
+        assert_eq!(taken("3000::77", &host).as_deref(), Some("3000::1"));
+        assert_eq!(taken("3001::77", &host), None);
+    }
+
+    /// What is taken on a host whose default route is on `eth0`.
+    fn taken(seen: &str, host: &[(&str, &str, bool)]) -> Option<String> {
+        let host = host
+            .iter()
+            .map(|&(address, interface, is_stable)| HostAddress {
+                address: address.parse().unwrap(),
+                interface: interface.into(),
+                is_stable,
+                is_routed: interface == "eth0",
+            });
+        let taken = accept(
+            seen.parse().unwrap(),
+            &WanSettings::default(),
+            &host.collect::<Vec<_>>(),
+        );
+        taken.ok().map(|it| it.to_string())
+    }
+}

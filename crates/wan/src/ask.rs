@@ -1,0 +1,147 @@
+//! One round of questions.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use portolan_target::{HostAddress, WanProtocol, WanServer, WanSettings};
+use portolan_transport::{Get, HostPort, Trust};
+use serde_json::Value;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{Instant, timeout};
+
+use crate::accept::{accept, is_global};
+use crate::family::{Answer, REFUSED};
+use crate::stun;
+
+/// Most octets of a body.
+const MAX_BODY: usize = 1_024;
+
+/// Asks all servers at once over one family. Those that lack it are left out.
+pub(crate) async fn round(
+    settings: &WanSettings,
+    host: &[HostAddress],
+    is_v6: bool,
+) -> Vec<Answer> {
+    let began = Instant::now();
+    let answer = |server: String, seen: io::Result<IpAddr>| {
+        let address = seen.map_err(|error| error.to_string()).and_then(|seen| {
+            let taken = match seen.is_ipv6() == is_v6 {
+                true => accept(seen, settings, host),
+                false => Err("of the other family"),
+            };
+            taken.map_err(|why| format!("{seen} {REFUSED}: {why}"))
+        });
+        Answer {
+            server,
+            address,
+            took: began.elapsed(),
+        }
+    };
+    let mut asked = FuturesUnordered::new();
+    for (index, server) in settings.servers.iter().enumerate() {
+        asked.push(async move {
+            (
+                index,
+                server,
+                timeout(settings.timeout, ask(server, is_v6)).await,
+            )
+        });
+    }
+    let mut answers = vec![None; settings.servers.len()];
+    if let Some(name) = &settings.interface {
+        let seen = of_interface(name, host, is_v6).transpose();
+        answers.push(seen.map(|seen| answer(format!("interface {name}"), seen)));
+    }
+    while let Some((index, server, seen)) = asked.next().await {
+        let seen = seen.unwrap_or_else(|_| Err(io::Error::other("no answer in time")));
+        answers[index] = seen.transpose().map(|seen| answer(shown(server), seen));
+    }
+    answers.into_iter().flatten().collect()
+}
+
+/// What a server sees; `None` if it has no address of the family.
+async fn ask(server: &WanServer, is_v6: bool) -> io::Result<Option<IpAddr>> {
+    let found = lookup_host((server.host.as_str(), server.port)).await?;
+    let found: Vec<SocketAddr> = found.filter(|it| it.is_ipv6() == is_v6).collect();
+    // One address that is dead must not silence the server for good.
+    let Some(&address) = found.get(usize::from(rand::random::<u16>()) % found.len().max(1)) else {
+        return Ok(None);
+    };
+    Ok(Some(match server.protocol {
+        WanProtocol::Stun => stun::over_udp(address).await?,
+        WanProtocol::StunTcp => stun::over_tcp(address).await?,
+        WanProtocol::Http | WanProtocol::Https => over_http(server, address).await?,
+    }))
+}
+
+/// Asks over HTTP.
+async fn over_http(server: &WanServer, address: SocketAddr) -> io::Result<IpAddr> {
+    let get = Get {
+        host: &server.host,
+        path: &server.path,
+        tls: (server.protocol == WanProtocol::Https).then_some(Trust::System),
+        most: MAX_BODY + 1,
+    };
+    match get
+        .send(TcpStream::connect(address).await?)
+        .await
+        .map_err(io::Error::other)?
+    {
+        (200, body) => {
+            address_in(&body).ok_or_else(|| io::Error::other("the body is not an address"))
+        }
+        (status, _) => Err(io::Error::other(format!("status {status}"))),
+    }
+}
+
+/// The address that a whole body is, or its field `ip`. Digits are never searched for: an
+/// error page may have any.
+fn address_in(body: &[u8]) -> Option<IpAddr> {
+    let text = str::from_utf8(body)
+        .ok()
+        .filter(|_| body.len() <= MAX_BODY)?;
+    text.trim().parse().ok().or_else(|| {
+        serde_json::from_slice::<Value>(body)
+            .ok()?
+            .get("ip")?
+            .as_str()?
+            .parse()
+            .ok()
+    })
+}
+
+/// The best address of an interface; `None` if it has none of the family.
+fn of_interface(name: &str, host: &[HostAddress], is_v6: bool) -> io::Result<Option<IpAddr>> {
+    let own = host.iter().filter(|it| it.interface == name);
+    if own.clone().next().is_none() {
+        return Err(io::Error::other("no such interface has an address"));
+    }
+    let usable =
+        own.filter(|it| it.is_stable)
+            .map(|it| it.address)
+            .filter(|address| match address {
+                IpAddr::V4(_) => !is_v6,
+                IpAddr::V6(v6) => is_v6 && !v6.is_unicast_link_local(),
+            });
+    Ok(usable.min_by_key(|address| (!is_global(*address), *address)))
+}
+
+/// A server for people, without the query of its URL: that may hold a token.
+fn shown(server: &WanServer) -> String {
+    let scheme = match server.protocol {
+        WanProtocol::Stun => "stun ",
+        WanProtocol::StunTcp => "stun_tcp ",
+        WanProtocol::Http => "http://",
+        WanProtocol::Https => "https://",
+    };
+    let host = HostPort {
+        host: server.host.clone(),
+        port: server.port,
+    };
+    format!(
+        "{scheme}{host}{}",
+        server.path.split('?').next().unwrap_or_default()
+    )
+}

@@ -1,0 +1,142 @@
+//! From the answers of rounds to the public address of one family.
+
+use std::net::IpAddr;
+use std::time::{Duration, SystemTime};
+
+use tokio::time::Instant;
+
+/// What is known of the public address of one family.
+#[derive(Clone, Debug, Default)]
+pub struct Family {
+    /// The address.
+    pub address: Option<IpAddr>,
+    /// Since when it is that.
+    pub since: Option<SystemTime>,
+    /// When the last round ended.
+    pub last_round: Option<SystemTime>,
+    /// What each server said then.
+    pub answers: Vec<Answer>,
+    /// Whether enough of them agreed.
+    pub has_quorum: bool,
+    /// Another address, and when a round may confirm it.
+    pub(crate) candidate: Option<(IpAddr, Instant)>,
+}
+
+/// What a server said.
+#[derive(Clone, Debug)]
+pub struct Answer {
+    /// The server.
+    pub server: String,
+    /// The address, or why there is none.
+    pub address: Result<IpAddr, String>,
+    /// How long it took.
+    pub took: Duration,
+}
+
+/// How long a new address has to last.
+const CONFIRMATION: Duration = Duration::from_secs(10);
+
+// === impl Family ===
+
+impl Family {
+    /// Takes the answers of a round that `began` then. Says whether the address is another.
+    pub(crate) fn note(
+        &mut self,
+        answers: Vec<Answer>,
+        quorum: Option<usize>,
+        began: Instant,
+    ) -> bool {
+        let agreed = agreed(&answers, quorum);
+        (self.answers, self.has_quorum) = (answers, agreed.is_some());
+        self.candidate
+            .take_if(|(candidate, _)| Some(*candidate) != agreed);
+        let Some(new) = agreed.filter(|_| agreed != self.address) else {
+            return false;
+        };
+        let (_, due) = *self.candidate.get_or_insert((new, began + CONFIRMATION));
+        let is_taken = self.address.is_none() || due <= began;
+        if is_taken {
+            (self.address, self.candidate) = (Some(new), None);
+        }
+        is_taken
+    }
+
+    /// Whether the last round should have had a quorum and had none. Many hosts have one family
+    /// only: that no server is reached over the `other` one is no fault.
+    pub fn is_troubled(&self, other: &Self) -> bool {
+        let is_seen = |it: &Answer| {
+            it.address
+                .as_ref()
+                .err()
+                .is_none_or(|why| why.contains(REFUSED))
+        };
+        let is_expected =
+            self.address.is_some() || other.address.is_none() || self.answers.iter().any(is_seen);
+        !self.has_quorum && !self.answers.is_empty() && is_expected
+    }
+}
+
+/// What is said of an address that a server has seen, and that is not taken.
+pub(crate) const REFUSED: &str = "is refused";
+
+/// The address that enough servers give, and more than any other.
+fn agreed(answers: &[Answer], quorum: Option<usize>) -> Option<IpAddr> {
+    let given = || {
+        answers
+            .iter()
+            .filter_map(|it| it.address.as_ref().ok().copied())
+    };
+    let count = |address: &IpAddr| given().filter(|it| it == address).count();
+    let best = given().max_by_key(count)?;
+    let is_alone = given().all(|other| other == best || count(&other) < count(&best));
+    (is_alone && count(&best) >= quorum.unwrap_or(answers.len() / 2 + 1)).then_some(best)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn w2_more_than_half_of_the_servers_decide() {
+        assert_eq!(addresses(&["12", "1-", "121"], 10, None), "--1");
+        assert_eq!(addresses(&["1", "2--", "2--", "2--"], 10, None), "1111");
+        assert_eq!(addresses(&["12-", "2--"], 10, Some(1)), "-2");
+    }
+
+    #[test]
+    fn w3_a_change_has_to_last_for_ten_seconds() {
+        assert_eq!(
+            addresses(&["1", "2", "1", "2", "3", "3"], 10, None),
+            "111113"
+        );
+        assert_eq!(addresses(&["1", "2", "2", "2"], 5, None), "1112");
+    }
+
+    #[test]
+    fn w8_the_address_stays_through_a_day_without_answers() {
+        let mut rounds = ["---"; 289];
+        rounds[0] = "111";
+        assert_eq!(addresses(&rounds, 300, None), "1".repeat(289));
+    }
+
+    /// The address after each round. A digit stands for an address, a hyphen for none.
+    fn addresses(rounds: &[&str], seconds: u64, quorum: Option<usize>) -> String {
+        let (mut family, mut now) = (Family::default(), Instant::now());
+        let answer = |digit| Answer {
+            server: String::new(),
+            address: format!("192.0.2.{digit}")
+                .parse()
+                .map_err(|_| String::new()),
+            took: Duration::ZERO,
+        };
+        let addresses = rounds.iter().map(|round| {
+            now += Duration::from_secs(seconds);
+            family.note(round.chars().map(answer).collect(), quorum, now);
+            family
+                .address
+                .and_then(|it| it.to_string().pop())
+                .unwrap_or('-')
+        });
+        addresses.collect()
+    }
+}

@@ -1,0 +1,18 @@
+//! The public address: what servers on the Internet see of this host.
+//!
+//! In each round [`Wan`] asks all servers that are configured, over IPv4 and IPv6 apart. An
+//! answer has to be an address that others can reach, a quorum has to give it, and a change has
+//! to be seen twice. Nobody else is ever contacted.
+
+#![forbid(unsafe_code)]
+
+mod accept;
+mod ask;
+mod family;
+mod metrics;
+mod records;
+mod stun;
+mod task;
+
+pub use family::{Answer, Family};
+pub use task::Wan;

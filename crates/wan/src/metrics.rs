@@ -1,0 +1,109 @@
+//! What is counted of the public address, mostly by the names that esddns has.
+
+use std::time::UNIX_EPOCH;
+
+use prometheus::core::Collector;
+use prometheus::{
+    HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
+};
+
+/// The families of metrics.
+pub(crate) struct Metrics {
+    /// `esddns_dns_updates_total`
+    pub(crate) updates: IntCounterVec,
+    /// `esddns_dns_update_failures_total`
+    pub(crate) failures: IntCounterVec,
+    /// `esddns_dns_update_duration_seconds`
+    pub(crate) duration: HistogramVec,
+    /// `esddns_last_dns_update_timestamp`
+    pub(crate) updated: IntGaugeVec,
+    /// `esddns_state_in_sync`
+    pub(crate) in_sync: IntGaugeVec,
+    /// `esddns_current_wan_ip_info`
+    pub(crate) address: IntGaugeVec,
+    /// `esddns_wan_ip_changes_total`
+    pub(crate) changes: IntCounter,
+    /// `esddns_service_health`
+    pub(crate) health: IntGaugeVec,
+    /// `portolan_wan_last_success_timestamp_seconds`
+    pub(crate) success: IntGaugeVec,
+}
+
+// === impl Metrics ===
+
+impl Metrics {
+    /// Registers the families.
+    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
+        let gauge = |name: &str, help: &str, label| {
+            add(registry, IntGaugeVec::new(Opts::new(name, help), &[label])?)
+        };
+        let counter = |name: &str, help: &str, labels: &[&str]| {
+            add(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
+        };
+        let duration = HistogramOpts::new(
+            "esddns_dns_update_duration_seconds",
+            "Time until a record had the public address.",
+        );
+        let duration = duration.buckets(vec![0.5, 1.0, 2.0, 5.0, 10.0, 30.0]);
+        Ok(Self {
+            updates: counter(
+                "esddns_dns_updates_total",
+                "Times that a record followed the public address.",
+                &["domain", "record_type"],
+            )?,
+            failures: counter(
+                "esddns_dns_update_failures_total",
+                "Cycles of publishers that failed for a record.",
+                &["domain", "record_type", "error_type"],
+            )?,
+            duration: add(registry, HistogramVec::new(duration, &["domain"])?)?,
+            updated: gauge(
+                "esddns_last_dns_update_timestamp",
+                "When a name last followed the public address.",
+                "domain",
+            )?,
+            in_sync: gauge(
+                "esddns_state_in_sync",
+                "Whether a name has the public address everywhere.",
+                "domain",
+            )?,
+            address: gauge(
+                "esddns_current_wan_ip_info",
+                "The public addresses.",
+                "ip_address",
+            )?,
+            changes: add(
+                registry,
+                IntCounter::new(
+                    "esddns_wan_ip_changes_total",
+                    "Changes of the public address.",
+                )?,
+            )?,
+            health: gauge(
+                "esddns_service_health",
+                "Whether the last round had a quorum.",
+                "component",
+            )?,
+            success: gauge(
+                "portolan_wan_last_success_timestamp_seconds",
+                "When a round last had a quorum.",
+                "family",
+            )?,
+        })
+    }
+}
+
+/// Seconds of Unix time.
+pub(crate) fn timestamp() -> i64 {
+    UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_secs()
+        .cast_signed()
+}
+
+/// Registers a family.
+fn add<T: Collector + Clone + 'static>(registry: &Registry, family: T) -> prometheus::Result<T> {
+    registry.register(Box::new(family.clone()))?;
+    Ok(family)
+}

@@ -1,0 +1,126 @@
+//! Whether the records that point to the public address have followed it.
+
+use std::collections::BTreeMap;
+
+use portolan_target::{Public, PublicRecord, RecordState};
+use tokio::time::Instant;
+
+use crate::metrics::{Metrics, timestamp};
+
+/// The records that point to the public address.
+#[derive(Default)]
+pub(crate) struct Records {
+    /// The records by who keeps them: this server, or a publisher in a zone.
+    keepers: BTreeMap<String, Vec<PublicRecord>>,
+    /// By name and type, since when a record is behind somewhere.
+    behind: BTreeMap<(String, &'static str), Option<Instant>>,
+}
+
+/// So many records of each keeper are followed: each has series of its own.
+const MAX_RECORDS: usize = 100;
+
+/// The states that count as failures, and their `error_type`.
+const FAILURES: [(RecordState, &str); 2] = [
+    (RecordState::Failed, "provider"),
+    (RecordState::Refused, "refused"),
+];
+
+// === impl Records ===
+
+impl Records {
+    /// Takes all records of a keeper.
+    pub(crate) fn replace(&mut self, keeper: &str, records: &[PublicRecord], metrics: &Metrics) {
+        let records: Vec<_> = records.iter().take(MAX_RECORDS).cloned().collect();
+        for record in &records {
+            let (name, rtype) = labels(record);
+            for (state, error) in FAILURES {
+                metrics
+                    .failures
+                    .with_label_values(&[&*name, rtype, error])
+                    .inc_by((record.state == state).into());
+            }
+        }
+        self.keepers.insert(keeper.to_owned(), records);
+        self.keepers.retain(|_, records| !records.is_empty());
+    }
+
+    /// Compares the records with the address, and counts what has changed.
+    pub(crate) fn compare(&mut self, public: &Public, metrics: &Metrics, now: Instant) {
+        let before = std::mem::take(&mut self.behind);
+        for record in self.keepers.values().flatten() {
+            let key = labels(record);
+            let since = before.get(&key).copied().flatten().unwrap_or(now);
+            let behind = self.behind.entry(key).or_default();
+            if record.state != RecordState::InSync || !public.has(record.address) {
+                *behind = Some(since);
+            }
+        }
+        for (key @ (name, rtype), behind) in &self.behind {
+            let updates = metrics.updates.with_label_values(&[&**name, rtype]);
+            if let (Some(since), None) = (before.get(key).copied().unwrap_or(Some(now)), behind) {
+                updates.inc();
+                metrics
+                    .duration
+                    .with_label_values(&[&**name])
+                    .observe((now - since).as_secs_f64());
+                metrics
+                    .updated
+                    .with_label_values(&[&**name])
+                    .set(timestamp());
+            }
+            metrics
+                .in_sync
+                .with_label_values(&[&**name])
+                .set(self.of(name).all(|it| it.is_none()).into());
+        }
+        for (name, rtype) in before.keys().filter(|key| !self.behind.contains_key(key)) {
+            self.forget(name, rtype, metrics);
+        }
+    }
+
+    /// The first A record, that with the fewest labels, and whether it is in sync everywhere.
+    /// What a publisher says of it comes before what is answered here.
+    pub(crate) fn first(&self) -> Option<(PublicRecord, bool)> {
+        let records = self
+            .keepers
+            .values()
+            .rev()
+            .flatten()
+            .filter(|it| it.address.is_ipv4());
+        let first = records.min_by_key(|it| (it.name.label_count(), it.name.to_string()))?;
+        Some((first.clone(), self.behind.get(&labels(first))?.is_none()))
+    }
+
+    /// Since when each record of a name is behind.
+    fn of(&self, name: &str) -> impl Iterator<Item = Option<Instant>> {
+        ["A", "AAAA"]
+            .into_iter()
+            .filter_map(move |rtype| self.behind.get(&(name.to_owned(), rtype)).copied())
+    }
+
+    /// Removes the series of a record that is gone.
+    fn forget(&self, name: &str, rtype: &str, metrics: &Metrics) {
+        drop(metrics.updates.remove_label_values(&[name, rtype]));
+        for (_, error) in FAILURES {
+            drop(metrics.failures.remove_label_values(&[name, rtype, error]));
+        }
+        if self.of(name).next().is_none() {
+            drop(metrics.duration.remove_label_values(&[name]));
+            drop(metrics.updated.remove_label_values(&[name]));
+            drop(metrics.in_sync.remove_label_values(&[name]));
+        }
+    }
+}
+
+/// Name and type of a record, as its series have them.
+fn labels(record: &PublicRecord) -> (String, &'static str) {
+    let name = record.name.to_string().trim_end_matches('.').to_owned();
+    (
+        name,
+        if record.address.is_ipv4() {
+            "A"
+        } else {
+            "AAAA"
+        },
+    )
+}

@@ -1,0 +1,24 @@
+# In the place of esddns: keeps an A record at Gandi on the public address.
+# docs/wan-migration.md has the steps.
+#
+# The image is not published yet: `docker compose build` makes it from this
+# checkout.
+services:
+  portolan:
+    image: ghcr.io/portolan-dns/portolan:latest
+    build: ../..
+    restart: unless-stopped
+    user: "1000:1000"
+    cap_drop: [ALL]
+    read_only: true
+    security_opt: ["no-new-privileges:true"]
+    environment:
+      TARGET_DOMAIN_FQDN: ${TARGET_DOMAIN_FQDN:?your zone at Gandi}
+      RECORD_NAME_ROOT: ${RECORD_NAME_ROOT:-@}
+      RECORD_TTL: ${RECORD_TTL:-300}
+      GANDI_PAT: ${API_KEY:?a personal access token of Gandi}
+    ports:
+      - "51339:51339"             # /raw
+      - "127.0.0.1:9153:9153"     # /metrics
+    volumes:
+      - .:/etc/coredns:ro

@@ -1,0 +1,33 @@
+# Two web servers behind one name, and a fallback. Loopback addresses stand for
+# three hosts. docs/pool.md, "Try it", says what to do with them.
+#
+# The image is not published yet: `docker compose build` makes it from this
+# checkout.
+x-web: &web
+  image: ${WEB_IMAGE:-busybox}
+  command: [/bin/busybox, httpd, -f, -h, /etc]
+  network_mode: bridge
+  read_only: true
+
+services:
+  one:
+    <<: *web
+    ports: ["127.0.1.1:${WEB_PORT:-8000}:80"]
+  two:
+    <<: *web
+    ports: ["127.0.1.2:${WEB_PORT:-8000}:80"]
+  fallback:
+    <<: *web
+    ports: ["127.0.1.3:${WEB_PORT:-8000}:80"]
+  portolan:
+    image: ghcr.io/portolan-dns/portolan:latest
+    build: ../..
+    network_mode: host
+    user: "1000:1000"
+    cap_drop: [ALL]
+    read_only: true
+    security_opt: ["no-new-privileges:true"]
+    environment:
+      WEB_PORT: ${WEB_PORT:-8000}
+    volumes:
+      - .:/etc/coredns:ro

@@ -1,0 +1,11 @@
+- op: add
+  path: /spec/template/spec/containers/0/env
+  value:
+    - {name: WEB_ONE, value: 192.0.2.10}
+    - {name: WEB_TWO, value: 192.0.2.11}
+    - {name: WEB_FALLBACK, value: 192.0.2.12}
+    - {name: WEB_PORT, value: "80"}
+# Pools answer from the first query on.
+- op: replace
+  path: /spec/template/spec/containers/0/readinessProbe/httpGet
+  value: {path: /health, port: 8080}

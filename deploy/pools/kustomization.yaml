@@ -1,0 +1,18 @@
+# The pool of this directory on Kubernetes. Put the addresses of your web
+# servers into kubernetes.yaml, and the path of their health page into the Corefile:
+#
+#   kubectl apply -k deploy/pools
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: portolan
+resources:
+  - ../kubernetes
+configMapGenerator:
+  - name: portolan-corefile
+    behavior: replace
+    files: [Corefile]
+generatorOptions:
+  disableNameSuffixHash: true
+patchesJson6902:
+  - target: {group: apps, version: v1, kind: DaemonSet, name: portolan}
+    path: kubernetes.yaml

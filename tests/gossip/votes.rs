@@ -1,0 +1,110 @@
+//! Members that see targets differently.
+
+use std::net::Ipv4Addr;
+
+use anyhow::ensure;
+use portolan_testkit::cluster::Cluster;
+use portolan_testkit::docker::FakeContainer;
+
+use super::site::on_hosts;
+use crate::pools::service::Service;
+use crate::publish::site::eventually;
+
+#[test]
+fn p12_p13_one_member_of_three_decides_nothing() -> anyhow::Result<()> {
+    let Some(mut cluster) = on_hosts(3)? else {
+        return Ok(());
+    };
+    let (far, address) = (cluster.network()?.namespace(2), cluster.node(2).place().ip);
+    let _services: Vec<Service> = far.enter(|| {
+        (81..=85)
+            .map(|port| Service::start("0.0.0.0", port))
+            .collect()
+    })?;
+    for node in cluster.nodes_mut() {
+        let pools = (81..=85).map(|port| format!("pool p{port}.test {{\ntarget {address}\ncheck tcp {port}\ninterval 500ms\nall_down nodata\n}}"));
+        node.settings.directives.extend(pools);
+    }
+    cluster.start()?;
+    let cut = |member, ports| {
+        let rule = format!(
+            "iptables -A INPUT -s {} -p tcp --dport {ports} -j DROP",
+            cluster.node(member).place().ip
+        );
+        far.run(&rule.split(' ').collect::<Vec<_>>(), "")
+    };
+    let await_votes = |member, votes: &str| {
+        let place = cluster.node(member).place();
+        let line = ["pools", "--at", &place.admin.to_string()];
+        eventually(|| {
+            let told = place.enter(|| crate::cli::site::run(&line, &[]))?;
+            ensure!(
+                told.stdout
+                    .lines()
+                    .any(|it| it.contains("p81.test") && it.contains(votes)),
+                "{told:?}"
+            );
+            Ok(())
+        })
+    };
+    (0..3).try_for_each(|member| await_votes(member, "3/3"))?;
+
+    cut(0, "81")?;
+    await_votes(0, "2/3")?;
+    cut(0, "82:85")?;
+    cluster.node(0).await_line(&["this member abstains"])?;
+    await_votes(1, "2/2")?;
+    await_everywhere(&cluster, "p81.test", &[address])?;
+    for node in cluster.nodes() {
+        ensure!(
+            !node.lines().iter().any(|it| it.contains("target is down")),
+            "{}",
+            node.output()
+        );
+    }
+
+    far.run(&["iptables", "-F"], "")?;
+    cut(0, "81")?;
+    cut(1, "81")?;
+    await_everywhere(&cluster, "p81.test", &[])?;
+    await_everywhere(&cluster, "p82.test", &[address])
+}
+
+#[test]
+fn p15_a_name_on_two_hosts_loses_the_dead_one_and_keeps_both_if_both_are() -> anyhow::Result<()> {
+    let Some(mut cluster) = on_hosts(2)? else {
+        return Ok(());
+    };
+    let service = cluster
+        .node(0)
+        .place()
+        .enter(|| Service::start("0.0.0.0", 80))?;
+    let hosts = [0, 1].map(|number| cluster.node(number).place().ip);
+    cluster.start()?;
+    for (node, host) in cluster.nodes().iter().zip(hosts) {
+        let container = FakeContainer::new("app", "joyride.host.name", "app.test")
+            .with("portolan.target", &host.to_string());
+        node.control()
+            .run(container.with("portolan.check", "tcp:80 interval=1s fall=1"));
+    }
+
+    cluster.node(1).await_line(&["target is down"])?;
+    await_everywhere(&cluster, "app.test", &hosts[..1])?;
+    drop(service);
+    await_everywhere(&cluster, "app.test", &hosts)
+}
+
+/// Waits until all members answer a name with these addresses.
+fn await_everywhere(cluster: &Cluster, name: &str, wanted: &[Ipv4Addr]) -> anyhow::Result<()> {
+    eventually(|| {
+        for node in cluster.nodes() {
+            let reply = node.ask(name)?;
+            ensure!(
+                reply.addresses.iter().eq(wanted),
+                "{reply:?}\n{}",
+                node.output()
+            );
+        }
+        Ok(())
+    })
+}

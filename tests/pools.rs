@@ -1,0 +1,12 @@
+//! Pools, checks on containers, and the public address.
+
+mod answers;
+mod checks;
+mod containers;
+mod example;
+mod import;
+mod loss;
+mod publish;
+pub(crate) mod service;
+mod site;
+mod wan;

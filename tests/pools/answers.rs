@@ -1,0 +1,174 @@
+//! What pools answer, outside of zones and within them.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Query;
+use portolan_testkit::process::{Signal, free_port, pause};
+
+use super::service::Service;
+use super::site::{QUICK, addresses, await_addresses, await_told, corefile, ensure_described};
+use crate::cli::site::{Site, ensure_rcode};
+
+/// A zone that has the name of a pool itself, and an alias of it.
+const ZONE: &str = "@ 300 SOA ns admin 1 60 60 600 300\n@ NS ns\nns A 192.0.2.53\nwww A 192.0.2.99\nwww TXT kept\nalias CNAME www\n";
+
+/// Starts a server without the zone, and one with it.
+fn both(pools: &str) -> anyhow::Result<[Site; 2]> {
+    let start = |zone| {
+        Site::start_with(&corefile(&format!("{zone}; {pools}")), |launch, _| {
+            launch.file("db", ZONE)
+        })
+    };
+    Ok([start("")?, start("file db")?])
+}
+
+#[test]
+fn p1_the_first_query_gets_all_targets() -> anyhow::Result<()> {
+    for site in both(&format!(
+        "pool www.example.org *.example.org {{; target 127.0.0.2 127.0.0.3; interval 1h; check tcp {}; }}",
+        free_port()
+    ))? {
+        ensure!(addresses(&site, "www")? == "127.0.0.2 127.0.0.3");
+        ensure!(addresses(&site, "a.b")? == "127.0.0.2 127.0.0.3");
+    }
+    Ok(())
+}
+
+#[test]
+fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()> {
+    let port = free_port();
+    let (first, backup) = (
+        Service::start("127.0.0.2", port)?,
+        Service::start("127.0.0.4", port)?,
+    );
+    let sites = both(&format!(
+        "pool www.example.org {{; target 127.0.0.2 127.0.0.3 ::1; backup 127.0.0.4; check tcp {port}; {QUICK}; ttl 300; all_down nodata; }}"
+    ))?;
+    let expect = |wanted| {
+        sites
+            .iter()
+            .try_for_each(|site| await_addresses(site, "www", wanted))
+    };
+
+    expect("127.0.0.2")?;
+    for site in &sites {
+        ensure!(
+            site.ports
+                .client()
+                .query("www.example.org", RecordType::A)?
+                .answers[0]
+                .ttl
+                == 5
+        );
+        await_told(
+            site,
+            "explain www.example.org",
+            &["The pool www.example.org says so", "connection refused"],
+        )?;
+        ensure!(
+            await_told(
+                site,
+                "pools",
+                &["127.0.0.2 1 up yes 1/1", "127.0.0.3 1 down no 0/1"]
+            )? == Some(4)
+        );
+        ensure_described(site, "/pools")?;
+    }
+    drop(first);
+    expect("127.0.0.4")?;
+    drop(backup);
+    expect("")?;
+    for site in &sites {
+        ensure!(
+            site.ports
+                .client()
+                .query("www.example.org", RecordType::A)?
+                .authorities[0]
+                .ttl
+                == 5
+        );
+        await_told(site, "status", &["No target of www.example.org is up."])?;
+        await_told(site, "explain www.example.org", &["so all_down decides"])?;
+        ensure!(site.metric("portolan_pool_all_down")? == 1.0);
+        ensure_described(site, "/records")?;
+        ensure_rcode(
+            &site
+                .ports
+                .client()
+                .query("other.example.org", RecordType::A)?,
+            ResponseCode::NXDomain,
+        )?;
+    }
+    ensure!(
+        sites[1]
+            .ports
+            .client()
+            .query("www.example.org", RecordType::TXT)?
+            .answers
+            .len()
+            == 1
+    );
+    let _back = [
+        Service::start("127.0.0.4", port)?,
+        Service::start("127.0.0.3", port)?,
+    ];
+    expect("127.0.0.3")
+}
+
+#[test]
+fn one_address_is_drawn_by_weight() -> anyhow::Result<()> {
+    let [plain, zone] =
+        both("pool www.example.org {; target 192.0.2.1 weight 4; target 192.0.2.2; answer 1; }")?;
+    for (site, name, dnssec_ok) in [
+        (&plain, "www", false),
+        (&zone, "www", true),
+        (&zone, "alias", false),
+    ] {
+        let query = Query::new(&format!("{name}.example.org"), RecordType::A).dnssec_ok(dnssec_ok);
+        let mut heavy = 0;
+        for _ in 0..500 {
+            let mut answers = site.ports.client().ask(&query)?.answers;
+            answers.retain(|it| it.record_type() == RecordType::A);
+            ensure!(answers.len() == 1, "{answers:?}");
+            heavy += usize::from(answers[0].data.to_string() == "192.0.2.1");
+        }
+        // Six standard deviations.
+        ensure!(heavy.abs_diff(400) < 55, "{heavy}");
+    }
+    Ok(())
+}
+
+#[test]
+fn p10_a_reload_keeps_states_and_ends_probes_that_nobody_needs() -> anyhow::Result<()> {
+    let port = free_port();
+    let (service, off) = (
+        Service::start("127.0.0.2", port)?,
+        Service::start("127.0.0.3", port)?,
+    );
+    let pool = |more| {
+        corefile(&format!(
+            "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4; check tcp {port}; {QUICK}; {more}; }}"
+        ))
+    };
+    let site = Site::start(&pool(""))?;
+    let reload = |text: String, count| {
+        site.rewrite(&text)?;
+        site.process.signal(Signal::SIGUSR1)?;
+        site.await_count("Reloading complete", count)
+    };
+    await_addresses(&site, "www", "127.0.0.2 127.0.0.3")?;
+
+    reload(pool("target 127.0.0.3 off"), 1)?;
+    ensure!(addresses(&site, "www")? == "127.0.0.2");
+    reload(corefile("whoami"), 2)?;
+
+    pause(Duration::from_secs(1));
+    let before = service.connections() + off.connections();
+    pause(Duration::from_millis(1_500));
+    ensure!(service.connections() + off.connections() == before);
+    ensure!(!site.metrics()?.contains("portolan_pool_targets{"));
+    Ok(())
+}

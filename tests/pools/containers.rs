@@ -1,0 +1,110 @@
+//! The label `portolan.check`.
+
+use anyhow::ensure;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::netns::Namespace;
+use portolan_testkit::process::free_port;
+
+use super::service::Service;
+use super::site::{addresses, await_addresses, await_told, corefile};
+use crate::cli::site::Site;
+use crate::docker::engine::{Engine, IMAGE, SOCKET};
+use crate::docker::fake::FakeEngine;
+use crate::support::{needs, needs_root};
+
+#[test]
+fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
+    let port = free_port();
+    let service = Service::start("127.0.0.2", port)?;
+    let (site, engine) = start(&["127.0.0.2", "127.0.0.3"], port, "linger 0s")?;
+
+    await_addresses(&site, "app", "127.0.0.2")?;
+    await_told(
+        &site,
+        "explain app.example.org",
+        &["The check fails for container"],
+    )?;
+    service.respond("503 Unavailable", "");
+    await_addresses(&site, "app", "127.0.0.2 127.0.0.3")?;
+    let response = site
+        .ports
+        .client()
+        .query("app.example.org", hickory_proto::rr::RecordType::A)?;
+    ensure!(response.answers[0].ttl == 60);
+    service.respond("200 OK", "");
+    await_addresses(&site, "app", "127.0.0.2")?;
+    engine.control().destroy("127.0.0.2");
+    await_addresses(&site, "app", "127.0.0.3")
+}
+
+#[test]
+fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> anyhow::Result<()> {
+    let Some(engine) = Engine::of_this_machine()? else {
+        return Ok(());
+    };
+    let port = free_port();
+    let label = format!("portolan.test.{port}.checked");
+    let check = format!("--label=portolan.check=tcp:{port} interval=1s fall=1");
+    // Docker's proxy accepts at both addresses.
+    let rest = format!(
+        "-d --rm -l {label}=app.example.org -p 127.0.0.2:{port}:80 -p 127.0.0.3:{port}:81 \
+         {IMAGE} /bin/busybox httpd -f"
+    );
+    let id = engine.docker(
+        &["run", &check]
+            .into_iter()
+            .chain(rest.split(' '))
+            .collect::<Vec<_>>(),
+    )?;
+    let text = format!(
+        "docker-cluster {{; docker_socket {SOCKET}; label {label}; host_ip 127.0.0.2 127.0.0.3; }}"
+    );
+
+    let outcome =
+        Site::start(&corefile(&text)).and_then(|site| await_addresses(&site, "app", "127.0.0.2"));
+
+    engine.docker(&["kill", &id])?;
+    outcome
+}
+
+#[test]
+fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Result<()> {
+    if !needs(&["ip"]) || !needs_root() {
+        return Ok(());
+    }
+    // An address of no interface, which leads to this namespace all the same.
+    let namespace = Namespace::new()?;
+    namespace.run(
+        &["ip", "-batch", "-"],
+        "link set lo up\nroute add local 192.0.2.7 dev lo\n",
+    )?;
+    namespace.enter(|| {
+        let service = Service::start("192.0.2.7", 8080)?;
+        let (site, _engine) = start(&["192.0.2.7", "127.0.0.3"], 8080, "")?;
+        site.await_count("target is down", 1)?;
+        ensure!(service.connections() == 0 && site.count("address is not checked") == 1);
+        ensure!(addresses(&site, "app")?.contains("192.0.2.7"));
+
+        service.respond("500 Broken", "");
+        let (site, _engine) = start(&["192.0.2.7"], 8080, "label_checks any")?;
+        site.await_count("status 500", 1)
+    })
+}
+
+/// Starts a server that has a container with a check for each address.
+fn start(targets: &[&str], port: u16, property: &str) -> anyhow::Result<(Site, FakeEngine)> {
+    let engine = FakeEngine::apart()?;
+    for target in targets {
+        let container = FakeContainer::new(target, "joyride.host.name", "app.example.org")
+            .with("portolan.target", target);
+        engine.control().put(container.with(
+            "portolan.check",
+            &format!("http:{port}/healthz interval=1s rise=1 fall=1"),
+        ));
+    }
+    let site = Site::start(&corefile(&format!(
+        "docker-cluster {{; {}; host_ip 127.0.0.1; {property}; }}",
+        engine.property()
+    )))?;
+    Ok((site, engine))
+}

@@ -1,0 +1,71 @@
+//! `portolan import a-healthy-dns`.
+
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::process::free_port;
+
+use super::service::Service;
+use super::site::{addresses, await_addresses};
+use crate::cli::site::{Ended, Site, run};
+
+#[test]
+fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<()> {
+    let port = free_port();
+    let _service = Service::start("127.0.0.2", port)?;
+    let imported = import(&format!(
+        r#"{{"www":{{"ips":["127.0.0.2","127.0.0.3"],"health_port":{port}}},"static":["192.0.2.7"]}}
+        --alias-zones ["example.net"] --port 5301 --test-min-interval 1 --test-timeout 1
+        --log-level debug --priv-key-path key.pem --priv-key-alg RSASHA256"#
+    ))?;
+    imported.ensure_code(0)?;
+    ensure!(imported.stderr.contains("not signed") && imported.stdout.contains("debug"));
+    let checked = run(&["check", "Corefile"], &[("Corefile", &imported.stdout)])?;
+    ensure!(
+        checked.code == Some(0) && checked.stderr.is_empty(),
+        "{checked:?}"
+    );
+
+    let site = Site::start(&imported.stdout.replace(":5301", ":@dns"))?;
+    ensure!(addresses(&site, "static")? == "192.0.2.7");
+    await_addresses(&site, "www", "127.0.0.2")?;
+    for (name, rtype, count, first) in [
+        ("www.example.net", RecordType::A, 1, "127.0.0.2"),
+        ("example.org", RecordType::SOA, 1, "ns2.example.com"),
+        ("example.net", RecordType::NS, 2, "ns"),
+    ] {
+        let answers = site.ports.client().query(name, rtype)?.answers;
+        ensure!(
+            answers.len() == count && answers[0].data.to_string().starts_with(first),
+            "{answers:?}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_mistake_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
+    for (resolutions, remedy) in [
+        ("{www:[]}", "single quotes"),
+        (r#"{"www":["192.0.2"]}"#, "no address"),
+        (r#"{"www":{"ips":["192.0.2.1"],"port":80}}"#, "health_port"),
+        (r#"{"a}":["192.0.2.1"]}"#, "a}"),
+    ] {
+        let ended = import(resolutions)?;
+        ended.ensure_code(1)?;
+        ensure!(
+            ended.stdout.is_empty()
+                && ended.stderr.contains("--zone-resolutions")
+                && ended.stderr.contains(remedy),
+            "{ended:?}"
+        );
+    }
+    Ok(())
+}
+
+/// Imports a command line that ends in `--zone-resolutions` and `rest`.
+fn import(rest: &str) -> anyhow::Result<Ended> {
+    let line = format!(
+        r#"import a-healthy-dns --hosted-zone example.org --ns ["ns2.example.com","ns1.example.com"] --zone-resolutions {rest}"#
+    );
+    run(&line.split_whitespace().collect::<Vec<_>>(), &[])
+}

@@ -1,0 +1,78 @@
+//! The default timing, across a network that loses packets.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::netns::Network;
+use portolan_testkit::process::{clock, pause};
+
+use super::service::Service;
+use super::site::{addresses, await_addresses, corefile};
+use crate::cli::site::Site;
+use crate::publish::site::{eventually, soak_time};
+use crate::support::{needs, needs_root};
+
+#[test]
+fn timing_dead_targets_go_in_time_and_live_ones_stay_despite_loss() -> anyhow::Result<()> {
+    if !needs(&["ip", "iptables-restore"]) || !needs_root() {
+        return Ok(());
+    }
+    let mut network = Network::start(2)?;
+    let (far, address) = (network.namespace(1), network.address(1).to_string());
+    let [_live, refusing, _silent] = far.enter(|| {
+        Ok([
+            Service::start(&address, 80)?,
+            Service::start(&address, 81)?,
+            Service::start(&address, 82)?,
+        ])
+    })?;
+    let pools = [
+        ("tcp", "tcp 80"),
+        ("http", "http 80"),
+        ("refused", "tcp 81"),
+        ("silent", "tcp 82"),
+    ];
+    let pools = pools.map(|(name, check)| {
+        format!("pool {name}.example.org {{; target {address}; check {check}; all_down nodata; }};")
+    });
+    network.namespace(0).enter(|| {
+        let site = Site::start(&corefile(&pools.concat()))?;
+        // Right after a probe is the worst time to die.
+        eventually(|| {
+            ensure!(site.metric("portolan_check_total")? >= 4.0);
+            Ok(())
+        })?;
+        far.run(
+            &[
+                "iptables", "-A", "INPUT", "-p", "tcp", "--dport", "82", "-j", "DROP",
+            ],
+            "",
+        )?;
+        drop(refusing);
+        let died = clock();
+        for (name, most) in [("refused", 14), ("silent", 20)] {
+            await_addresses(&site, name, "")?;
+            eprintln!("{name}: out after {:.2?}", died.elapsed());
+            ensure!(died.elapsed().as_secs() < most);
+        }
+
+        network.lose(0.05)?;
+        let end = clock() + soak_time(1);
+        while clock() < end {
+            ensure!(
+                addresses(&site, "tcp")? == address && addresses(&site, "http")? == address,
+                "{}",
+                site.output()
+            );
+            pause(Duration::from_millis(500));
+        }
+        for line in site
+            .metrics()?
+            .lines()
+            .filter(|it| it.starts_with("portolan_check_total"))
+        {
+            eprintln!("{line}");
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,234 @@
+//! The public address, from coturn and from servers that speak HTTP.
+
+use anyhow::ensure;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::netns::Namespace;
+use portolan_testkit::process::{Launch, clock, free_port};
+use serde_json::json;
+
+use super::service::Service;
+use super::site::{
+    QUICK, addresses, await_addresses, await_told, corefile, ensure_described, json,
+};
+use crate::cli::site::{BINARY, Ports, Site};
+use crate::docker::fake::FakeEngine;
+use crate::observe::http::get;
+use crate::publish::site::eventually;
+use crate::support::{needs, needs_root};
+
+/// A pool of the public addresses. Without a check nothing is sent to them.
+const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";
+
+#[test]
+fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
+    if !needs(&["ip", "strace"]) || !needs_root() {
+        return Ok(());
+    }
+    let namespace = Namespace::new()?;
+    namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
+    namespace.enter(|| {
+        let ports = Ports::choose();
+        let text = corefile(&format!(
+            "{HOME}; pool www.example.org {{; target 127.0.0.2; check tcp 80; {QUICK}; }}"
+        ));
+        let trace = [
+            "-D",
+            "-f",
+            "--seccomp-bpf",
+            "-yy",
+            "-e",
+            "trace=connect,sendto,sendmsg,sendmmsg",
+            BINARY,
+        ];
+        let site = Site {
+            ports,
+            process: Launch::new("strace")
+                .args(trace)
+                .corefile(&ports.fill(&text))
+                .start()?,
+        };
+        eventually(|| site.await_count("target is down", 1))?;
+
+        ensure!(addresses(&site, "home")?.is_empty() && site.count("add 'wan-address'") == 1);
+        ensure!(
+            site.count("inet_addr(\"127.0.0.2\")") >= 2,
+            "{}",
+            site.output()
+        );
+        for line in site
+            .process
+            .lines()
+            .iter()
+            .filter(|it| it.contains("sa_family=AF_INET"))
+        {
+            // To connect a UDP socket sends nothing: the default route is found by that.
+            let is_look_up =
+                line.contains("connect(") && line.contains("<UDP") && line.contains("htons(53)");
+            ensure!(is_look_up || line.contains("inet_addr(\"127."), "{line}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn w8_coturn_tells_both_families_and_one_fails_alone() -> anyhow::Result<()> {
+    if !needs(&["turnserver"]) {
+        return Ok(());
+    }
+    let port = free_port();
+    let coturn = |address| {
+        let line = format!(
+            "-n --stun-only --no-tls --no-dtls --no-cli --no-rfc5780 -m 1 -l stdout --pidfile pid -b db -L {address} -p {port}"
+        );
+        Launch::new("turnserver").args(line.split(' ')).start()
+    };
+    let (_v4, v6) = (coturn("127.0.0.1")?, coturn("::1")?);
+    let servers = format!("127.0.0.1:{port} [::1]:{port}");
+    let site = Site::start(&corefile(&format!(
+        "{HOME}; pool nas.example.org {{; target wan6+::99; }}; wan-address {{; stun {servers}; stun_tcp {servers}; interval 1s; suffix ::53; allow_private; }}"
+    )))?;
+
+    await_addresses(&site, "home", "127.0.0.1 ::53")?;
+    await_addresses(&site, "nas", "::99")?;
+    drop(v6);
+
+    ensure!(await_told(&site, "wan", &["wan4 is 127.0.0.1", "wan6 stays ::53"])? == Some(4));
+    ensure!(addresses(&site, "home")? == "127.0.0.1 ::53");
+    ensure_described(&site, "/wan")
+}
+
+#[test]
+fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
+    let large = format!("1.2.3.4{}", " ".repeat(10 << 20));
+    let cases = [
+        ("200 OK", "100.64.0.1", "100.64.0.1 is refused"),
+        ("200 OK", "192.168.1.2", "192.168.1.2 is refused"),
+        ("200 OK", "0.0.0.0", "0.0.0.0 is refused"),
+        ("200 OK", "::ffff:1.2.3.4", "::ffff:1.2.3.4 is refused"),
+        ("200 OK", "<html>1.2.3.4</html>", "the body is not"),
+        ("403 Forbidden", "1.2.3.4", "status 403"),
+        ("302 Found\r\nLocation: /other", "1.2.3.4", "status 302"),
+        ("200 OK\r\nSet-Cookie: id=1.0.1.1", "", "the body is not"),
+        ("200 OK", &large, "the body is not"),
+    ];
+    let (services, urls) = servers(&cases.map(|(head, body, _)| (head, body)))?;
+    let (site, _engine) = start(&format!("http {urls}; quorum 1"))?;
+
+    for (service, (.., error)) in services.iter().zip(cases) {
+        await_told(
+            &site,
+            "wan",
+            &["wan4 is not known", &format!("{}: {error}", service.url()?)],
+        )?;
+    }
+    for name in ["home", "label", "host"] {
+        ensure!(addresses(&site, name)?.is_empty());
+        await_told(
+            &site,
+            &format!("explain {name}.example.org"),
+            &["public address, which is not known"],
+        )?;
+    }
+    await_told(&site, "status", &["The public address cannot be found."])?;
+    ensure!(json(&site, "/raw")?["wan_ip_state"] == json!({ "usable": false, "IP": {} }));
+    ensure!(site.count("no quorum for the public address") == 1);
+    Ok(())
+}
+
+#[test]
+fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> anyhow::Result<()> {
+    let (services, urls) = servers(&[
+        ("200 OK", "192.0.2.1\n"),
+        ("200 OK", r#"{"ip":"192.0.2.1"}"#),
+        ("200 OK", "192.0.2.66"),
+    ])?;
+    let endpoint = free_port();
+    let (site, _engine) = start(&format!(
+        "http {urls}; allow_private; endpoint 127.0.0.1:{endpoint}"
+    ))?;
+    let expect = |wanted| {
+        ["home", "label", "host"]
+            .iter()
+            .try_for_each(|name| await_addresses(&site, name, wanted))
+    };
+    expect("192.0.2.1")?;
+
+    let changed = clock();
+    services[0].respond("200 OK", "192.0.2.2");
+    services[1].respond("200 OK", "192.0.2.2");
+    expect("192.0.2.2")?;
+    eprintln!("served after {:.2?}", changed.elapsed());
+    ensure!((9..12).contains(&changed.elapsed().as_secs()));
+
+    ensure!(site.count("public address changed") == 2);
+    for (series, value) in [
+        (
+            "dns_updates_total{domain=\"label.example.org\",record_type=\"A\"}",
+            2.0,
+        ),
+        ("dns_update_failures_total", 0.0),
+        ("dns_update_duration_seconds_count", 6.0),
+        ("state_in_sync", 3.0),
+        ("current_wan_ip_info", 1.0),
+        ("current_wan_ip_info{ip_address=\"192.0.2.2\"}", 1.0),
+        ("wan_ip_changes_total", 1.0),
+        ("service_health{component=\"wan4\"}", 1.0),
+    ] {
+        await_metric(&site, series, value)?;
+    }
+    ensure!(site.metric("esddns_last_dns_update_timestamp")? > 3e9);
+    let raw = json(&site, "/raw")?;
+    ensure!(
+        raw["wan_ip_state"] == json!({ "usable": true, "IP": "192.0.2.2" }),
+        "{raw}"
+    );
+    ensure!(
+        raw["record_state"]["in_sync"] == true
+            && raw["record_state"]["record_data"]["rrset_name"] == "home",
+        "{raw}"
+    );
+    ensure!(get(endpoint, "/raw")?.0 == 200 && get(endpoint, "/members")?.0 == 404);
+    Ok(())
+}
+
+/// Waits until the series of esddns that begin so have this sum.
+pub(super) fn await_metric(site: &Site, series: &str, value: f64) -> anyhow::Result<()> {
+    eventually(|| {
+        let series = format!("esddns_{series}");
+        let found = site.metric(&series)?;
+        ensure!(
+            site.metrics()?.contains(&series) && found == value,
+            "{series}: {found}\n{}",
+            site.output()
+        );
+        Ok(())
+    })
+}
+
+/// Servers with these responses, and their URLs.
+pub(super) fn servers(responses: &[(&str, &str)]) -> anyhow::Result<(Vec<Service>, String)> {
+    let (mut services, mut urls) = (Vec::new(), Vec::new());
+    for (head, body) in responses {
+        let service = Service::start("127.0.0.1", 0)?;
+        service.respond(head, body);
+        urls.push(service.url()?);
+        services.push(service);
+    }
+    Ok((services, urls.join(" ")))
+}
+
+/// Starts a server where a pool, a label and `host_ip` name the public address.
+fn start(properties: &str) -> anyhow::Result<(Site, FakeEngine)> {
+    let engine = FakeEngine::apart()?;
+    let container =
+        |name| FakeContainer::new(name, "joyride.host.name", &format!("{name}.example.org"));
+    engine.control().put(container("host"));
+    engine
+        .control()
+        .put(container("label").with("portolan.target", "wan4"));
+    let text = format!(
+        "{HOME}; docker-cluster {{; {}; host_ip wan; }}; wan-address {{; interval 2s; {properties}; }}",
+        engine.property()
+    );
+    Ok((Site::start(&corefile(&text))?, engine))
+}
