@@ -1,6 +1,7 @@
 //! What pools do to each response: weights, `answer N`, and short denials within zones.
 
 use std::collections::HashMap;
+use std::hash::BuildHasher as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -77,7 +78,7 @@ impl Finisher for Draw {
             response.cap_ttls(Section::Authority, SHORT_TTL);
         } else if count > 1 && pool.draws() {
             let mut reply = Reply::of(response);
-            draw(pool, &mut reply, query.qtype);
+            draw(pool, &mut reply, query.qtype, rand::random());
             if let Some(drawn) = reply.to_message(query.question) {
                 *response = drawn;
             }
@@ -91,13 +92,15 @@ impl Finisher for Draw {
             && let Some(first) = reply.records.iter().find(|it| is_answer(it, query.qtype))
             && let Some(pool) = self.find(&first.owner).filter(|pool| pool.answer.is_some())
         {
-            draw(pool, reply, query.qtype);
+            // A query that has waited for a signature begins anew, and has to draw the same.
+            let hash = self.0.hasher().hash_one((query.id, request.client));
+            draw(pool, reply, query.qtype, (hash >> 32) as u32);
         }
     }
 }
 
 /// Puts drawn addresses in the place of those of an answer. What is signed loses none.
-fn draw(pool: &Pool, reply: &mut Reply, qtype: Rtype) {
+fn draw(pool: &Pool, reply: &mut Reply, qtype: Rtype, random: u32) {
     let answers = || reply.records.iter().filter(|it| is_answer(it, qtype));
     let addresses: Vec<IpAddr> = answers().filter_map(|it| of_rdata(&it.rdata)).collect();
     let is_signed = reply
@@ -105,7 +108,7 @@ fn draw(pool: &Pool, reply: &mut Reply, qtype: Rtype) {
         .iter()
         .any(|it| is_answer(it, Rtype::RRSIG) && it.rdata.starts_with(&qtype.0.to_be_bytes()));
     let drawn = pool
-        .draw(&addresses, rand::random())
+        .draw(&addresses, random)
         .filter(|drawn| !is_signed || drawn.len() == addresses.len());
     let mut drawn = drawn.unwrap_or(addresses).into_iter();
     reply.records.retain_mut(|record| {
