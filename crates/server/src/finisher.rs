@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_proto::Flags;
 use portolan_proto::Message;
-use portolan_proto::Reply;
+use portolan_zone::Answer;
 
 use crate::Request;
 use crate::Rewritten;
@@ -17,7 +17,7 @@ pub trait Finisher: fmt::Debug + Send + Sync {
 
     /// Leaves records out of what a zone answers. A signature covers a whole RRset, so for
     /// clients that ask for signatures this cannot wait for [`finish`](Self::finish).
-    fn choose(&self, _: &Request<'_>, _: &mut Reply) {}
+    fn choose(&self, _: &Request<'_>, _: &mut Answer) {}
 
     /// Whether it may ask another question because of the response.
     fn may_follow_up(&self, _: &Request<'_>) -> bool {

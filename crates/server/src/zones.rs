@@ -125,7 +125,7 @@ impl Stage for ZoneStage {
         let zones = self.zones.now();
         let mut answer = zones.answer(&query.qname.to_name(), query.qtype, query.dnssec_ok());
         if let (Some(chooser), Some(answer)) = (&self.chooser, &mut answer) {
-            chooser.choose(request, &mut answer.reply);
+            chooser.choose(request, answer);
         }
         let Some(Answer {
             mut reply,

@@ -9,6 +9,7 @@ use portolan_config::ServerBlock;
 use portolan_proto::{Message, Name, Rcode, Rdata, Reply, ReplyRecord, Rtype, Section};
 use portolan_server::{Finisher, Request};
 use portolan_target::{Pool, SHORT_TTL};
+use portolan_zone::Answer;
 
 use super::zones::{aliases, moved};
 use crate::addresses::of_rdata;
@@ -85,7 +86,19 @@ impl Finisher for Draw {
         }
     }
 
-    fn choose(&self, request: &Request<'_>, reply: &mut Reply) {
+    fn choose(&self, request: &Request<'_>, answer: &mut Answer) {
+        let Answer {
+            reply, unsigned, ..
+        } = answer;
+        // A signature for the usual TTL holds for the short one, too.
+        for set in unsigned {
+            if matches!(set.rtype, Rtype::A | Rtype::AAAA)
+                && set.ttl == SHORT_TTL
+                && let Some(pool) = self.find(&set.owner)
+            {
+                set.ttl = set.ttl.max(pool.ttl);
+            }
+        }
         let query = request.query;
         if query.dnssec_ok()
             && matches!(query.qtype, Rtype::A | Rtype::AAAA)

@@ -1,0 +1,58 @@
+//! Pools in a signed zone.
+
+use std::collections::BTreeSet;
+use std::net::TcpListener;
+
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Query;
+use portolan_testkit::process::free_port;
+
+use super::keys::Key;
+use super::site::Site;
+use super::site::eventually;
+use super::site::has;
+use super::validators::Validators;
+use super::validators::are_there;
+use crate::dns::answer::addresses;
+
+/// The targets.
+const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
+
+#[test]
+fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let (key, port) = (Key::usual()?, free_port());
+    let listeners = TARGETS
+        .iter()
+        .map(|target| TcpListener::bind((*target, port)));
+    let mut listeners = listeners.collect::<Result<Vec<_>, _>>()?;
+    let pool = format!(
+        "pool lb.example.org {{\ntarget {}\ncheck tcp {port}\ninterval 1s\nfall 100\nttl 6\nanswer 1\n}}",
+        TARGETS.join(" ")
+    );
+    let site = Site::with(&[&key], &pool)?;
+    let draw_all = |ttl: u32| {
+        eventually(|| site.says("lb A", &[&format!(" {ttl} IN A ")]))?;
+        let mut seen = BTreeSet::new();
+        for _ in 0..60 {
+            let query = Query::new("lb.example.org", RecordType::A).dnssec_ok(true);
+            let response = site.server.udp().ask(&query)?;
+            assert_eq!(response.answers.len(), 2, "{response:?}");
+            seen.extend(addresses(&response));
+        }
+        assert_eq!((seen.len(), site.signatures()?), (3, 3.0));
+        anyhow::Ok(())
+    };
+    draw_all(6)?;
+    // A target in doubt is still served.
+    listeners.pop();
+    draw_all(5)?;
+    site.says("lb A +dnssec", &[" 5 IN RRSIG A 13 3 6 "])?;
+    let validators = Validators::new(site.addr(), &key)?;
+    for target in TARGETS {
+        eventually(|| has(&validators.delv("lb A")?, &["fully validated", target]))?;
+    }
+    validators.secure("lb A", "ANSWER: 1")
+}
