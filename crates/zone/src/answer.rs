@@ -2,6 +2,7 @@
 
 mod signed;
 
+use std::ptr;
 use std::sync::Arc;
 
 use portolan_proto::Class;
@@ -17,6 +18,7 @@ use portolan_proto::Section;
 
 use crate::Absence;
 use crate::Zone;
+use crate::dnssec::chain::cut_above;
 use crate::dnssec::reply::Unsigned;
 use crate::dnssec::signer::Signer;
 use crate::fields;
@@ -92,6 +94,8 @@ pub enum End {
 struct Search<'z> {
     /// The zone.
     zone: &'z Zone,
+    /// The records of its apex.
+    top: Option<&'z Node>,
     /// Type of the question.
     qtype: Rtype,
     /// Whether signatures are wanted and there.
@@ -133,6 +137,7 @@ impl Zone {
         let signer = self.signer().filter(|_| question.dnssec_ok);
         let mut search = Search {
             zone: self,
+            top,
             qtype: question.qtype,
             is_signed: signer.is_some() || has(Rtype::RRSIG),
             has_proofs: signer.is_some() || has(Rtype::NSEC),
@@ -143,6 +148,7 @@ impl Zone {
             room: MAX_MORE,
             reply: Reply {
                 flags: Flags(Flags::AUTHORITATIVE),
+                records: Vec::with_capacity(signer.map_or(0, |_| SIGNED_DENIAL)),
                 ..Reply::default()
             },
         };
@@ -197,31 +203,26 @@ impl Search<'_> {
         }
         let tree = self.zone.tree();
         let octets = key.octets();
-        match tree.spot(octets) {
+        let (spot, before) = tree.locate(octets);
+        match spot {
             Spot::Node(node) => self.node(name, node, octets.is_empty()),
             Spot::Empty => {
-                self.deny_name(octets);
+                self.deny_after(before);
                 self.denied(Rcode::NOERROR, true)
             }
             Spot::Nowhere(encloser) => {
                 let encloser = octets.get(..encloser).unwrap_or_default();
                 let wildcard = key::wildcard(encloser);
                 // RFC 4592 §3.3.1: the wildcard next below the closest encloser, or none.
-                match tree.spot(&wildcard) {
-                    Spot::Node(node) => {
-                        self.deny_name(octets);
-                        self.node(name, node, false)
-                    }
-                    Spot::Empty => {
-                        self.deny_name(octets);
-                        self.deny_name(&wildcard);
-                        self.denied(Rcode::NOERROR, true)
-                    }
-                    Spot::Nowhere(_) => {
-                        self.deny_name(octets);
-                        self.deny_name(&wildcard);
-                        self.denied(Rcode::NXDOMAIN, true)
-                    }
+                let (spot, before_wildcard) = tree.locate(&wildcard);
+                self.deny_after(before);
+                if before_wildcard.map(ptr::from_ref) != before.map(ptr::from_ref) {
+                    self.deny_after(before_wildcard);
+                }
+                match spot {
+                    Spot::Node(node) => self.node(name, node, false),
+                    Spot::Empty => self.denied(Rcode::NOERROR, true),
+                    Spot::Nowhere(_) => self.denied(Rcode::NXDOMAIN, true),
                 }
             }
         }
@@ -345,8 +346,7 @@ impl Search<'_> {
             .all(|r| r.section != Section::Answer);
         // RFC 6604 §3: the code is that of the last name.
         self.reply.rcode = rcode;
-        let zone = self.zone;
-        let top = zone.tree().node(&[]);
+        let (zone, top) = (self.zone, self.top);
         if let Some((node, set)) = top.and_then(|node| Some((node, node.set(Rtype::SOA)?))) {
             // RFC 2308 §3: absence is believed as long as the lesser of both says.
             let ttl = set.ttl().min(zone.soa().minimum);
@@ -365,20 +365,26 @@ impl Search<'_> {
     /// its records.
     fn deny_at(&mut self, name: &Name, node: &Node) {
         match self.has_proofs {
-            true if self.is_compact => self.add_denial(&self.compact_node(name, node)),
+            true if self.is_compact => self.deny_compactly_at(name, node),
             true => self.add_denial(node),
             false => {}
         }
     }
 
-    /// Proves that a name has no records, where the zone is signed (RFC 4035 §3.1.3.2).
-    fn deny_name(&mut self, key: &[u8]) {
-        if self.has_proofs {
-            // Names below cuts have no NSEC.
-            let mut before = self.zone.tree().before(key);
-            if let Some(node) = before.find(|node| node.has(Rtype::NSEC)) {
-                self.add_denial(node);
-            }
+    /// Proves the gap behind a name, where the zone is signed (RFC 4035 §3.1.3.2).
+    fn deny_after(&mut self, before: Option<&Node>) {
+        let Some(before) = before.filter(|_| self.has_proofs) else {
+            return;
+        };
+        let (zone, is_linked) = (self.zone, |node: &&Node| node.has(Rtype::NSEC));
+        // Names below a cut have no NSEC, and may be many. Only in a zone that was signed
+        // elsewhere can others lack it.
+        let linked = Some(before)
+            .filter(is_linked)
+            .or_else(|| cut_above(zone, &before.key).filter(is_linked))
+            .or_else(|| zone.tree().before(before.key.octets()).find(is_linked));
+        if let Some(node) = linked {
+            self.add_denial(node);
         }
     }
 
@@ -443,7 +449,7 @@ impl Search<'_> {
 
     /// Adds an RRset, and what signs it.
     fn add(&mut self, section: Section, owner: &Name, node: &Node, set: RrsetRef<'_>) {
-        let is_there = |record: &ReplyRecord| record.owner == *owner && record.rtype == set.rtype();
+        let is_there = |record: &ReplyRecord| record.rtype == set.rtype() && record.owner == *owner;
         if self.reply.records.iter().any(is_there) {
             return;
         }
@@ -483,6 +489,9 @@ const MAX_TARGETS: usize = 64;
 
 /// Most octets that are added beside the answer: with the largest RRset they fit a message.
 const MAX_MORE: usize = 8 * 1024;
+
+/// Records of a signed denial: the SOA, two NSEC records, and a signature of each.
+const SIGNED_DENIAL: usize = 6;
 
 /// Most aliases that are followed within the zone.
 const MAX_ALIASES: usize = 16;

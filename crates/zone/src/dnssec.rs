@@ -11,7 +11,7 @@
 
 mod cache;
 mod canonical;
-mod chain;
+pub(crate) mod chain;
 mod key;
 mod key_file;
 pub(crate) mod nsec;

@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
+use portolan_proto::MAX_NAME;
 use portolan_proto::Name;
 
 /// A name below an apex. Octets of keys compare as the names do in canonical order,
@@ -38,28 +39,28 @@ impl Key {
 
     /// The name, below `apex`.
     pub(crate) fn to_name(&self, apex: &Name) -> Name {
-        let mut wire = Vec::with_capacity(self.0.len() + apex.as_wire().len());
-        let labels = self.0.strip_suffix(&[0]);
-        for label in labels
-            .iter()
-            .flat_map(|labels| labels.rsplit(|octet| *octet == 0))
-        {
-            let start = wire.len();
-            wire.push(0);
-            let mut octets = label.iter();
+        self.name_below(apex).unwrap_or_else(|| apex.clone())
+    }
+
+    /// The name, unless it is the apex or too long.
+    fn name_below(&self, apex: &Name) -> Option<Name> {
+        let labels = self.0.strip_suffix(&[0])?;
+        let (mut wire, mut end) = ([0; MAX_NAME], 0);
+        for label in labels.rsplit(|octet| *octet == 0) {
+            let (start, mut octets) = (end, label.iter());
             while let Some(&octet) = octets.next() {
-                wire.push(match octet {
-                    1 => octets.next().map_or(0, |escaped| escaped.saturating_sub(1)),
+                end += 1;
+                *wire.get_mut(end)? = match octet {
+                    1 => octets.next()?.saturating_sub(1),
                     _ => octet,
-                });
+                };
             }
-            let length = u8::try_from(wire.len() - start - 1).unwrap_or_default();
-            if let Some(octet) = wire.get_mut(start) {
-                *octet = length;
-            }
+            *wire.get_mut(start)? = u8::try_from(end - start).ok()?;
+            end += 1;
         }
-        wire.extend_from_slice(apex.as_wire());
-        Name::from_wire(&wire).unwrap_or_else(|_| apex.clone())
+        let wire = wire.get_mut(..end + apex.as_wire().len())?;
+        wire.get_mut(end..)?.copy_from_slice(apex.as_wire());
+        Name::from_wire(wire).ok()
     }
 
     /// Whether the first label of the name is an asterisk.

@@ -151,18 +151,39 @@ impl Tree {
 
     /// Where a name is.
     pub(crate) fn spot(&self, key: &[u8]) -> Spot<'_> {
-        let (mut before, next) = self.around(key);
-        let octets = |node: Option<&'_ Node>| node.map_or(0, |n| key::common(n.key.octets(), key));
-        match next {
-            Some(node) if node.key.octets() == key => Spot::Node(node),
-            Some(node) if node.key.octets().starts_with(key) => Spot::Empty,
-            // Of all names, the neighbors have the most labels in common with it.
-            _ => Spot::Nowhere(octets(before.next()).max(octets(next))),
-        }
+        self.locate(key).0
     }
 
-    /// The names before `key`, the nearest one first, and the first one that is not.
-    fn around(&self, key: &[u8]) -> (Backward<'_>, Option<&Node>) {
+    /// Where a name is and, if it has no records, the nearest name before it.
+    pub(crate) fn locate(&self, key: &[u8]) -> (Spot<'_>, Option<&Node>) {
+        let (mut level, mut passed, head) = (&self.top[..], None, Head::of(key));
+        let names: &[Entry] = loop {
+            let at = level.partition_point(|branch| branch.is_before(head, key));
+            let (low, high) = level.split_at(at);
+            passed = low.last().or(passed);
+            match high.first().map(|branch| &branch.below) {
+                Some(Below::Inner(below)) => level = below,
+                Some(Below::Leaf(names)) => break names,
+                None => break &[],
+            }
+        };
+        let (low, high) = names.split_at(names.partition_point(|entry| entry.is_before(head, key)));
+        let next = high.first().map(|entry| &*entry.node);
+        if let Some(node) = next.filter(|node| node.key.octets() == key) {
+            return (Spot::Node(node), None);
+        }
+        let before = low.last().or_else(|| passed?.last_entry());
+        let before = before.map(|entry| &*entry.node);
+        if next.is_some_and(|node| node.key.octets().starts_with(key)) {
+            return (Spot::Empty, before);
+        }
+        // Of all names, the neighbors have the most labels in common with it.
+        let octets = |node: Option<&'_ Node>| node.map_or(0, |n| key::common(n.key.octets(), key));
+        (Spot::Nowhere(octets(before).max(octets(next))), before)
+    }
+
+    /// The names before `key`, the nearest one first.
+    pub(crate) fn before(&self, key: &[u8]) -> impl Iterator<Item = &Node> {
         let (mut levels, mut level) = (Vec::new(), &self.top[..]);
         let head = Head::of(key);
         loop {
@@ -173,18 +194,12 @@ impl Tree {
                 Some(Below::Inner(below)) => level = below,
                 Some(Below::Leaf(names)) => {
                     let at = names.partition_point(|entry| entry.is_before(head, key));
-                    let (leaf, high) = names.split_at(at);
-                    let next = high.first().map(|entry| &*entry.node);
-                    return (Backward(Walk { levels, leaf }), next);
+                    let (leaf, _) = names.split_at(at);
+                    return Backward(Walk { levels, leaf });
                 }
-                None => return (Backward(Walk { levels, leaf: &[] }), None),
+                None => return Backward(Walk { levels, leaf: &[] }),
             }
         }
-    }
-
-    /// The names before `key`, the nearest one first.
-    pub(crate) fn before(&self, key: &[u8]) -> impl Iterator<Item = &Node> {
-        self.around(key).0
     }
 
     /// All names in order.
@@ -306,9 +321,14 @@ impl Branch {
 
     /// The key of its last name.
     fn last_key(&self) -> Option<&[u8]> {
+        self.last_entry().map(|entry| entry.node.key.octets())
+    }
+
+    /// Its last name.
+    fn last_entry(&self) -> Option<&Entry> {
         match &self.below {
-            Below::Leaf(names) => names.last().map(|entry| entry.node.key.octets()),
-            Below::Inner(below) => below.last()?.last_key(),
+            Below::Leaf(names) => names.last(),
+            Below::Inner(below) => below.last()?.last_entry(),
         }
     }
 

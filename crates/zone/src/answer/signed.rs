@@ -95,16 +95,15 @@ impl Search<'_> {
             Spot::Nowhere(_) => &[nsec::NXNAME],
         };
         let next = nsec::successor(name, self.zone.apex());
-        let ttl = tree.node(&[])?.set(Rtype::NSEC)?.ttl();
-        let node = Node {
-            key: key.clone(),
-            sets: vec![nsec::rrset(&next, types.to_vec(), ttl)],
-        };
         if may_show_nsec {
             // The NSEC lists itself and its signatures, so it cannot deny them.
+            let node = Node {
+                key: key.clone(),
+                sets: vec![nsec::rrset(&next, types.iter().copied(), self.nsec_ttl()?)],
+            };
             return Some(self.node(name.clone(), &node, false));
         }
-        self.add_denial(&node);
+        self.add_compact_denial(name, nsec::rdata(&next, types.iter().copied()));
         if types.is_empty() {
             return Some(self.denied(Rcode::NOERROR, false));
         }
@@ -112,14 +111,46 @@ impl Search<'_> {
         Some(Step::Done(End::CompactDenial))
     }
 
-    /// The records of `node` under a name, with an NSEC that tells of no other name.
-    pub(super) fn compact_node(&self, name: &Name, node: &Node) -> Node {
-        let apex = self.zone.apex();
-        // RFC 9824 §3.4: the names below a delegation are not this zone's.
-        let next = match nsec::is_delegation(node) {
-            true => nsec::after_descendants(name, apex),
-            false => nsec::successor(name, apex),
+    /// Proves that a name has no other types than `node`, and tells of no other name.
+    pub(super) fn deny_compactly_at(&mut self, name: &Name, node: &Node) {
+        let next = self.compact_next(name, node);
+        self.add_compact_denial(name, nsec::rdata(&next, nsec::types(node)));
+    }
+
+    /// Adds an NSEC that was made for this question.
+    fn add_compact_denial(&mut self, owner: &Name, rdata: Vec<u8>) {
+        let Some((signer, ttl)) = self.signer.zip(self.nsec_ttl()) else {
+            return;
         };
+        self.push(Section::Authority, owner, (Rtype::NSEC, ttl, rdata));
+        self.unsigned.push(Unsigned {
+            signer: Arc::clone(signer),
+            section: Section::Authority,
+            owner: owner.clone(),
+            wildcard: None,
+            rtype: Rtype::NSEC,
+            ttl,
+            is_replaced: false,
+        });
+    }
+
+    /// The TTL that all NSEC records of the zone have.
+    fn nsec_ttl(&self) -> Option<u32> {
+        self.top?.set(Rtype::NSEC).map(RrsetRef::ttl)
+    }
+
+    /// The next name in the compact NSEC of a name that has the records of `node`.
+    fn compact_next(&self, name: &Name, node: &Node) -> Name {
+        // RFC 9824 §3.4: the names below a delegation are not this zone's.
+        match nsec::is_delegation(node) {
+            true => nsec::after_descendants(name, self.zone.apex()),
+            false => nsec::successor(name, self.zone.apex()),
+        }
+    }
+
+    /// The records of `node` under a name, with an NSEC that tells of no other name.
+    fn compact_node(&self, name: &Name, node: &Node) -> Node {
+        let (apex, next) = (self.zone.apex(), self.compact_next(name, node));
         let replaced = |set: &Rrset| match set.rtype() {
             Rtype::NSEC => nsec::rrset(&next, nsec::types(node), set.ttl()),
             _ => set.clone(),

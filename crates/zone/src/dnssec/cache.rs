@@ -94,8 +94,9 @@ fn key(set: &Canonical) -> Cow<'_, [u8]> {
     }
 }
 
-/// Most octets of an RRset that is kept whole; a digest stands for a longer one.
-const MAX_KEY: usize = 512;
+/// Most octets of an RRset that is kept whole, about what fits a response over UDP; a digest
+/// stands for a longer one.
+const MAX_KEY: usize = 1_232;
 
 /// Least room: enough for all queries that may wait for signatures.
 const MIN_CAPACITY: usize = 4_096;

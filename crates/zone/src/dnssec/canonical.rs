@@ -1,6 +1,7 @@
 //! An RRset as its signatures cover it (RFC 4034 §6).
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use portolan_proto::Name;
 use portolan_proto::Rrset;
@@ -15,19 +16,25 @@ pub(super) struct Canonical {
     pub(super) rtype: Rtype,
     /// Its TTL in the zone.
     pub(super) ttl: u32,
-    /// What tells its signer from others, then its records.
+    /// What tells its signer from others, owner, type and TTL, then length and data of each record.
     octets: Vec<u8>,
+    /// Where the owner is in these.
+    owner: Range<usize>,
+    /// Where the data of each record is.
+    rdata: Vec<Range<usize>>,
 }
 
 // === impl Canonical ===
 
 impl Canonical {
     /// Has no records yet.
-    pub(super) fn new() -> Self {
+    pub(super) const fn new() -> Self {
         Self {
             rtype: Rtype(0),
             ttl: 0,
-            octets: Vec::with_capacity(256),
+            octets: Vec::new(),
+            owner: 0..0,
+            rdata: Vec::new(),
         }
     }
 
@@ -43,23 +50,38 @@ impl Canonical {
         (self.rtype, self.ttl) = (rtype, ttl);
         self.octets.clear();
         self.octets.extend_from_slice(&signer.to_be_bytes());
-        let mut push = |rdata: Cow<'_, [u8]>| {
-            self.octets.extend_from_slice(owner.as_wire());
-            Rrset::write_record(&mut self.octets, rtype, ttl, &rdata);
-        };
-        let mut rdata = rdata.map(|rdata| lowered(rtype, rdata));
-        let Some(first) = rdata.next() else {
-            return;
-        };
-        let mut all: Vec<_> = rdata.collect();
-        if all.is_empty() {
-            return push(first);
+        self.octets.extend_from_slice(owner.as_wire());
+        self.owner = size_of::<u64>()..self.octets.len();
+        self.octets.extend_from_slice(&rtype.0.to_be_bytes());
+        self.octets.extend_from_slice(&ttl.to_be_bytes());
+        self.rdata.clear();
+        let first = self.octets.len();
+        for rdata in rdata.map(|rdata| lowered(rtype, rdata)) {
+            let length = u16::try_from(rdata.len()).unwrap_or(u16::MAX);
+            self.octets.extend_from_slice(&length.to_be_bytes());
+            let start = self.octets.len();
+            self.octets.extend_from_slice(&rdata);
+            self.rdata.push(start..self.octets.len());
         }
-        // RFC 4034 §6.3
-        all.push(first);
-        all.sort_unstable();
-        all.dedup();
-        all.into_iter().for_each(push);
+        self.sort(first);
+    }
+
+    /// Puts the records, which begin at `first`, in order and has each once (RFC 4034 §6.3).
+    fn sort(&mut self, first: usize) {
+        let data = |range: &Range<usize>| self.octets.get(range.clone());
+        if self.rdata.is_sorted_by(|a, b| data(a) < data(b)) {
+            return;
+        }
+        self.rdata.sort_unstable_by_key(data);
+        self.rdata.dedup_by_key(|range| data(range));
+        let unsorted = first..self.octets.len();
+        for range in &mut self.rdata {
+            self.octets
+                .extend_from_within(range.start - size_of::<u16>()..range.end);
+            let end = self.octets.len() - unsorted.len();
+            *range = end - range.len()..end;
+        }
+        self.octets.drain(unsorted);
     }
 
     /// What is equal where the same signatures will do.
@@ -67,31 +89,48 @@ impl Canonical {
         &self.octets
     }
 
-    /// The records.
-    pub(super) fn records(&self) -> &[u8] {
-        self.octets.get(size_of::<u64>()..).unwrap_or_default()
+    /// The records, as they are signed.
+    pub(super) fn records(&self) -> Vec<u8> {
+        let mut records = Vec::new();
+        for rdata in &self.rdata {
+            records.extend_from_slice(self.part(&self.owner));
+            Rrset::write_record(&mut records, self.rtype, self.ttl, self.part(rdata));
+        }
+        records
     }
 
     /// How many labels the owner has, without that of a wildcard (RFC 4034 §3.1.3).
     pub(super) fn labels(&self) -> u8 {
-        let records = self.records();
-        let (mut rest, mut count) = (records.strip_prefix(b"\x01*").unwrap_or(records), 0);
+        let owner = self.part(&self.owner);
+        let (mut rest, mut count) = (owner.strip_prefix(b"\x01*").unwrap_or(owner), 0);
         while let [length @ 1..=63, tail @ ..] = rest {
             rest = tail.get(usize::from(*length)..).unwrap_or_default();
             count += 1;
         }
         count
     }
+
+    /// Some of the octets.
+    fn part(&self, range: &Range<usize>) -> &[u8] {
+        self.octets.get(range.clone()).unwrap_or_default()
+    }
 }
 
 /// The data with its names in lower case, for the types of RFC 4034 §6.2 but NSEC (RFC 6840
 /// §5.1). Later types, such as HTTPS, are signed as they are (RFC 3597 §7).
 fn lowered(rtype: Rtype, rdata: &[u8]) -> Cow<'_, [u8]> {
-    let is_listed = matches!(
-        rtype.0,
-        2..=9 | 12 | 14 | 15 | 17 | 18 | 21 | 24 | 26 | 33 | 35 | 36 | 39
-    );
-    match is_listed && rdata.iter().any(u8::is_ascii_uppercase) {
+    // The octets of a serial or a port may look like capitals.
+    let names = match rtype.0 {
+        // SOA
+        6 => rdata.split_last_chunk::<20>().map(|(names, _)| names),
+        // MX AFSDB RT PX KX
+        15 | 18 | 21 | 26 | 36 => rdata.get(2..),
+        // SRV
+        33 => rdata.get(6..),
+        2..=5 | 7..=9 | 12 | 14 | 17 | 24 | 35 | 39 => Some(rdata),
+        _ => None,
+    };
+    match names.is_some_and(|names| names.iter().any(u8::is_ascii_uppercase)) {
         true => fields::canonical(rtype, rdata).into(),
         false => rdata.into(),
     }

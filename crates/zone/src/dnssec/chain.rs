@@ -166,7 +166,7 @@ pub(super) fn put(node: &mut Node, set: Rrset) {
 }
 
 /// The highest delegation or DNAME above a name: it takes the name out of the chain.
-fn cut_above<'z>(zone: &'z Zone, key: &Key) -> Option<&'z Node> {
+pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &Key) -> Option<&'z Node> {
     let path = std::iter::once(&[][..]).chain(key.path());
     let above = path.take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
     above

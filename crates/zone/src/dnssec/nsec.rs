@@ -1,5 +1,6 @@
 //! NSEC records (RFC 4034 §4), and the next names of compact ones (RFC 9824, RFC 4471).
 
+use portolan_proto::MAX_NAME;
 use portolan_proto::Name;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
@@ -10,33 +11,38 @@ use crate::tree::Node;
 /// Stands in the NSEC of a name that does not exist (RFC 9824 §2).
 pub(crate) const NXNAME: Rtype = Rtype(128);
 
-/// An NSEC record that lists some types, itself and its signatures.
-pub(crate) fn rrset(next: &Name, mut types: Vec<Rtype>, ttl: u32) -> Rrset {
-    types.extend([Rtype::RRSIG, Rtype::NSEC]);
-    types.sort_unstable();
-    let mut rdata = next.as_wire().to_vec();
-    // RFC 4034 §4.1.2
-    for window in types.chunk_by(|a, b| a.0 >> 8 == b.0 >> 8) {
-        let (mut bits, mut head) = ([0_u8; 32], [0, 0]);
-        for rtype in window {
-            let [high, low] = rtype.0.to_be_bytes();
-            bits[usize::from(low / 8)] |= 0x80 >> (low % 8);
-            head = [high, low / 8 + 1];
-        }
-        rdata.extend(head);
-        rdata.extend(bits.iter().take(head[1].into()));
-    }
+/// An NSEC record with this [`rdata`].
+pub(crate) fn rrset(next: &Name, types: impl Iterator<Item = Rtype> + Clone, ttl: u32) -> Rrset {
     let mut octets = Vec::new();
-    Rrset::write_record(&mut octets, Rtype::NSEC, ttl, &rdata);
+    Rrset::write_record(&mut octets, Rtype::NSEC, ttl, &rdata(next, types));
     RrsetRef::from_wire(&octets).to_rrset()
 }
 
+/// The data of an NSEC record that lists itself, its signatures, and `types`, which ascend.
+pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> Vec<u8> {
+    let lower = types.clone().filter(|rtype| *rtype < Rtype::RRSIG);
+    let higher = types.filter(|rtype| *rtype > Rtype::NSEC);
+    let all = lower.chain([Rtype::RRSIG, Rtype::NSEC]).chain(higher);
+    let mut all = all.map(|rtype| rtype.0.to_be_bytes()).peekable();
+    let mut rdata = Vec::with_capacity(next.as_wire().len() + 2 + MAX_BITMAP);
+    rdata.extend_from_slice(next.as_wire());
+    // RFC 4034 §4.1.2
+    while let Some(&[window, _]) = all.peek() {
+        let (mut bits, mut length) = ([0_u8; MAX_BITMAP], 0);
+        while let Some([_, low]) = all.next_if(|[high, _]| *high == window) {
+            bits[usize::from(low / 8)] |= 0x80 >> (low % 8);
+            length = low / 8 + 1;
+        }
+        rdata.extend([window, length]);
+        rdata.extend(bits.iter().take(length.into()));
+    }
+    rdata
+}
+
 /// The types that the NSEC of a name lists: glue at a delegation is none (RFC 4035 §2.3).
-pub(crate) fn types(node: &Node) -> Vec<Rtype> {
-    let types = node.sets.iter().map(Rrset::rtype);
-    types
-        .filter(|rtype| matches!(*rtype, Rtype::NS | Rtype::DS) || !is_delegation(node))
-        .collect()
+pub(crate) fn types(node: &Node) -> impl Iterator<Item = Rtype> + Clone {
+    let (types, is_ours) = (node.sets.iter().map(Rrset::rtype), !is_delegation(node));
+    types.filter(move |rtype| is_ours || matches!(*rtype, Rtype::NS | Rtype::DS))
 }
 
 /// Whether an RRset of a zone with an NSEC chain gets signatures (RFC 4035 §2.2).
@@ -51,8 +57,12 @@ pub(crate) fn is_delegation(node: &Node) -> bool {
 
 /// The very next name in canonical order; after the last one of a zone, its apex.
 pub(crate) fn successor(name: &Name, apex: &Name) -> Name {
-    let child = Name::from_wire(&[&[1, 0], name.as_wire()].concat());
-    child.unwrap_or_else(|_| after_descendants(name, apex))
+    let mut wire = [0; 2 + MAX_NAME];
+    let (child, _) = wire.split_at_mut(2 + name.as_wire().len());
+    let (label, parent) = child.split_at_mut(2);
+    label.copy_from_slice(&[1, 0]);
+    parent.copy_from_slice(name.as_wire());
+    Name::from_wire(child).unwrap_or_else(|_| after_descendants(name, apex))
 }
 
 /// The very next name that is not below this one.
@@ -85,3 +95,6 @@ fn next_sibling(name: &Name) -> Option<Name> {
         )
     })
 }
+
+/// Most octets of the bitmap of one window of types.
+const MAX_BITMAP: usize = 32;

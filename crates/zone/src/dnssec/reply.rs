@@ -1,5 +1,6 @@
 //! Signatures for the RRsets of a response.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use portolan_proto::Class;
@@ -67,7 +68,20 @@ pub fn add_signatures(
     unsigned: Vec<Unsigned>,
     now: u32,
 ) -> Result<Vec<Missing>, SignError> {
-    let (records, mut set) = (&mut reply.records, Canonical::new());
+    thread_local! {
+        /// Room for one RRset, which no response has to allocate.
+        static SET: RefCell<Canonical> = const { RefCell::new(Canonical::new()) };
+    }
+    SET.with_borrow_mut(|set| add_to(&mut reply.records, unsigned, set, now))
+}
+
+/// Does [`add_signatures`], with `set` as room for each RRset in turn.
+fn add_to(
+    records: &mut Vec<ReplyRecord>,
+    unsigned: Vec<Unsigned>,
+    set: &mut Canonical,
+    now: u32,
+) -> Result<Vec<Missing>, SignError> {
     records.reserve(unsigned.len());
     let (mut missing, mut end) = (Vec::new(), 0);
     for Unsigned {
@@ -92,7 +106,7 @@ pub fn add_signatures(
         let mut rdata = records.iter().take(end).skip(start).map(|it| &it.rdata[..]);
         let signed_owner = wildcard.as_ref().unwrap_or(&owner);
         set.fill(signer.identity(rtype), signed_owner, rtype, ttl, &mut rdata);
-        let Some(signatures) = signer.policy.cache.fresh(&set, now) else {
+        let Some(signatures) = signer.policy.cache.fresh(set, now) else {
             missing.push(Missing {
                 signer,
                 set: set.clone(),

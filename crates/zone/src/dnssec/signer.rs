@@ -175,6 +175,7 @@ impl Signer {
         // The clocks of validators may be behind.
         let (inception, expiry) = (now.saturating_sub(HOUR), now.saturating_add(self.validity));
         let times = [set.ttl, expiry, inception].map(u32::to_be_bytes);
+        let records = set.records();
         let rdata = self.role(set.rtype).keys.iter().map(|key| {
             // RFC 4034 §3.1
             let mut rdata = [
@@ -185,7 +186,7 @@ impl Signer {
                 self.apex.as_wire(),
             ]
             .concat();
-            rdata.extend(key.sign(&[&rdata, set.records()].concat())?);
+            rdata.extend(key.sign(&[&rdata[..], &records].concat())?);
             Some(rdata.into_boxed_slice())
         });
         let rdata: Box<[_]> = rdata.collect::<Option<_>>().ok_or(SignError::Random)?;

@@ -147,6 +147,44 @@ fn each_part_of_an_rrset_is_signed_once_whatever_its_order_and_ttl() {
 }
 
 #[test]
+fn records_are_signed_in_lower_case_in_order_and_once() {
+    let [mixed, plain] = [
+        &[&b"\0A\x02BB\0"[..], b"\0A\x01c\0", b"\0A\x02bb\0"][..],
+        &[b"\0A\x01c\0", b"\0A\x02bb\0"],
+    ]
+    .map(|rdata| {
+        let mut set = canonical::Canonical::new();
+        set.fill(1, &name("a"), Rtype::MX, 5, &mut rdata.iter().copied());
+        set
+    });
+    let head = &b"\x01a\0\0\x0f\0\x01\0\0\0\x05\0"[..];
+    assert_eq!(
+        mixed.records(),
+        [head, b"\x05\0A\x01c\0", head, b"\x06\0A\x02bb\0"].concat()
+    );
+    assert_eq!(mixed.identity(), plain.identity());
+}
+
+#[test]
+fn each_gap_of_a_large_zone_is_denied_by_the_name_or_the_cut_before_it() {
+    let plain = zone(
+        DAY,
+        "$GENERATE 1000-2999 n$ NS a\n$GENERATE 2000-2999 glue.n$ A 192.0.2.1\n",
+    );
+    let chained = Chained::new(&plain, &Fixture::default().signer(&plain, NOW), None);
+    for number in 1000..3000 {
+        let question = Question {
+            qname: &name(&format!("n{number}x.example.org")),
+            qtype: Rtype::A,
+            dnssec_ok: true,
+            is_closer: &|_| false,
+        };
+        let records = chained.zone().answer(question).unwrap().reply.records;
+        assert_eq!(records[0].owner, name(&format!("n{number}.example.org")));
+    }
+}
+
+#[test]
 fn at_every_hour_of_two_months_all_signatures_outlast_a_copy() {
     for (expire, renewals) in [(7 * DAY, 8..=9), (28 * DAY, 2..=2)] {
         let (fixture, plain) = (Fixture::default(), zone(expire, "a A 192.0.2.1\n"));

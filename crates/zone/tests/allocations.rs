@@ -1,0 +1,99 @@
+//! What kept signatures cost. The allocator counts for the process, so this test has its own.
+
+#![cfg(test)]
+
+use std::alloc::System;
+use std::sync::Arc;
+
+use portolan_proto::{Name, Rtype};
+use portolan_zone::dnssec::{Chained, Policy, Signer, ZoneKey, add_signatures};
+use portolan_zone::{Question, Source, Zone};
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+
+#[test]
+fn a_signed_answer_allocates_its_further_records_and_one_list() {
+    for is_compact in [false, true] {
+        let chained = chained(is_compact);
+        for label in ["one", "many", "none", "w", "x.w"] {
+            let qname = format!("{label}.example.org").parse().unwrap();
+            for qtype in [Rtype::A, Rtype::TXT] {
+                let [plain, signed] = [false, true].map(|dnssec_ok| {
+                    let question = Question {
+                        qname: &qname,
+                        qtype,
+                        dnssec_ok,
+                        is_closer: &|_| false,
+                    };
+                    (0..3)
+                        .map(|_| overhead(chained.zone(), question))
+                        .min()
+                        .unwrap()
+                });
+                assert!(
+                    signed <= plain + 1,
+                    "{qname} {qtype:?} {is_compact}: {signed}, {plain}"
+                );
+            }
+        }
+    }
+}
+
+/// The allocations of an answer beyond one for each record.
+fn overhead(zone: &Zone, question: Question<'_>) -> usize {
+    let region = Region::new(ALLOCATOR);
+    let mut answer = zone.answer(question).unwrap();
+    for missing in add_signatures(&mut answer.reply, answer.unsigned, NOW).unwrap() {
+        missing.sign(NOW).unwrap();
+    }
+    let change = region.change();
+    change.allocations + change.reallocations - answer.reply.records.len()
+}
+
+/// The signed zone.
+fn chained(is_compact: bool) -> Chained {
+    let source = |text: &str| Source {
+        name: "file".into(),
+        octets: text.into(),
+    };
+    let apex: Name = "example.org".parse().unwrap();
+    let loaded = Zone::read(&apex, source(ZONE), &mut |_, _| Err(String::new())).unwrap();
+    let keys = [Arc::new(
+        ZoneKey::read(source(PUBLIC), source(PRIVATE)).unwrap(),
+    )];
+    let policy = Policy {
+        is_compact,
+        has_cds: false,
+        is_shared: false,
+        max_negative_ttl: 5,
+        earliest: 0,
+        cache: Arc::default(),
+    };
+    let signer = Signer::new(&apex, 60, &keys, policy, Box::new(drop), NOW);
+    Chained::new(&loaded.zone, &Arc::new(signer), None)
+}
+
+/// Counts allocations.
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+/// The zone file. Its serial looks like a capital.
+const ZONE: &str = "$TTL 60
+@ SOA a b 65 2 3 60 60
+one A 192.0.2.1
+many A 192.0.2.99
+$GENERATE 1-20 many A 192.0.2.$
+*.w A 192.0.2.1
+";
+
+/// The public file of a key that was made for these tests.
+const PUBLIC: &str =
+    "example.org. IN DNSKEY 257 3 15 1L5cGo2pq/HxszB51+uCPY2EXEZyeobUdhiuMWPdXV8=\n";
+
+/// Its private file.
+const PRIVATE: &str = "Private-key-format: v1.3
+Algorithm: 15 (ED25519)
+PrivateKey: 3T46FA56RLbSoU6agcbEPv/06VT+YM84T5C6bKRIHuY=
+";
+
+/// A time in 2027.
+const NOW: u32 = 1_800_000_000;
