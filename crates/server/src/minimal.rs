@@ -14,14 +14,15 @@ use crate::Request;
 pub struct Minimal;
 
 impl Finisher for Minimal {
-    fn finish(&self, _: &Request<'_>, response: &mut Message) {
+    fn finish(&self, request: &Request<'_>, response: &mut Message) {
         let mut records = response.records();
         let has_answer = records.any(|record| record.section == Section::Answer);
         drop(records);
         // RFC 4035 §3.1.3.3: an answer from a wildcard does not validate without its NSEC.
-        let has_proof = response
-            .records()
-            .any(|record| record.section == Section::Authority && record.rtype == Rtype::NSEC);
+        let has_proof = request.query.dnssec_ok()
+            && response
+                .records()
+                .any(|record| record.section == Section::Authority && record.rtype == Rtype::NSEC);
         if has_answer && !has_proof && response.rcode() == Rcode::NOERROR {
             response.keep_answers();
         }
