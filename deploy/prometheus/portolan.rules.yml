@@ -71,6 +71,14 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.name }} at {{ $labels.instance }} has expired"
 
+      # Signatures that are renewed in time have more than 7 days left.
+      - alert: PortolanSignaturesExpiring
+        expr: portolan_signature_expiry_timestamp_seconds{job="portolan"} - time() < 7 * 86400
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} does not renew the signatures that secondaries have of {{ $labels.zone }}"
+
       - alert: PortolanLogLinesDropped
         expr: increase(portolan_log_lines_dropped_total{job="portolan"}[15m]) > 0
         labels: {severity: ticket}

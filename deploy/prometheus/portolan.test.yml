@@ -124,3 +124,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p, state: held}
             exp_annotations: {summary: "p on a waits for deletions to be confirmed"}
+
+  - name: signatures with less than a week left are overdue
+    interval: 1m
+    input_series:
+      - series: portolan_signature_expiry_timestamp_seconds{job="portolan", instance="a", zone="example.org."}
+        values: 608400x90
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: PortolanSignaturesExpiring
+      - eval_time: 80m
+        alertname: PortolanSignaturesExpiring
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: portolan, instance: a, zone: example.org.}
+            exp_annotations:
+              summary: a does not renew the signatures that secondaries have of example.org.
