@@ -15,6 +15,8 @@ use portolan_testkit::upstream::Reply;
 
 use super::site::BINARY;
 use super::site::Site;
+use crate::dns::dnssec::keys::Key;
+use crate::support::needs;
 
 /// How often the configuration is read again.
 const RELOADS: usize = 100;
@@ -24,13 +26,14 @@ const ZONE: &str = "@ 60 IN SOA ns hostmaster 1 3600 600 86400 60\n@ 60 IN NS ns
                     ns 60 IN A 192.0.2.2\nwww 60 IN A 192.0.2.3\n";
 
 /// A directive with what it needs, and with what the names of the test need.
-fn written(name: &str, upstream: &str) -> String {
+fn written(name: &str, upstream: &str, key: &Key) -> String {
     let block = |lines: &str| format!("{name} {{\n{lines}\n}}");
     match name {
         "acl" => block("block net 198.51.100.0/24"),
         "auto" => block("directory ."),
         "bind" => "bind 127.0.0.1".to_owned(),
         "docker-cluster" => block("docker_socket unix:///nowhere\nhost_ip 192.0.2.9\nfallthrough"),
+        "dnssec" => format!("dnssec file.example {{\nkey file {}\n}}", key.stem),
         "dnstap" => "dnstap file://queries.tap".to_owned(),
         "erratic" => block("delay 2 1ms"),
         "file" => "file zone file.example".to_owned(),
@@ -67,6 +70,10 @@ fn written(name: &str, upstream: &str) -> String {
 
 #[test]
 fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<()> {
+    if !needs(&["dnssec-keygen"]) {
+        return Ok(());
+    }
+    let key = Key::new("-a 13 -f KSK file.example")?;
     let runtime = tokio::runtime::Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::start(|query| match query.qtype {
         Rtype::A => Reply::to(query).a([192, 0, 2, 5], 1).send(),
@@ -80,6 +87,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
             written(
                 name.trim_start_matches("dns."),
                 &upstream.addr().to_string(),
+                &key,
             )
         })
         .collect();

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::clock;
@@ -114,7 +115,7 @@ fn timing_validators_find_no_fault_while_containers_come_and_go() -> anyhow::Res
     for (kind, at) in kinds {
         let peer = kind.secondary(at, site.addr(), false)?;
         eventually(|| transferred(at))?;
-        servers.push((at, Validators::new(at, &key)?, Some(peer)));
+        servers.push((at, Validators::new(at, &key)?, Some((kind, peer))));
     }
     let whole = site.transfers("axfr")?;
     // Names land all over the chain, some below empty non-terminals and beside a wildcard.
@@ -142,7 +143,16 @@ fn timing_validators_find_no_fault_while_containers_come_and_go() -> anyhow::Res
         ] {
             validators.secure(&question, "")?;
         }
-        verified(*at)?;
+        let kind = peer.as_ref().map(|(kind, _)| kind);
+        let verdict = match verified(*at) {
+            // A secondary may drop its connections when it loads a new version. This server may not.
+            Err(error) if peer.is_some() && error.to_string().contains("communications error") => {
+                println!("{kind:?} is asked again: {error}");
+                verified(*at)
+            }
+            verdict => verdict,
+        };
+        verdict.with_context(|| format!("at the secondary {kind:?}"))?;
         asked_here += f64::from(peer.is_none());
         rounds += 1;
         pause(Duration::from_millis(if rounds <= 8 { 300 } else { 2_000 }));
