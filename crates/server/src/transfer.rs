@@ -120,11 +120,13 @@ impl Transfers {
             return (Content::Whole(current), "axfr");
         }
         let journals = self.journals.load();
-        // The journal may be a moment behind.
+        // The journal may be a moment behind. Its version will do: the next one has its own NOTIFY.
         let journal = journals.of(zone.apex());
-        let journal = journal.filter(|journal| Arc::ptr_eq(journal.zone(), zone));
-        match journal.and_then(|journal| journal.since(serial)) {
-            Some(steps) => (Content::Steps(current, steps), "ixfr"),
+        let journal = journal.filter(|it| {
+            Arc::ptr_eq(it.zone(), zone) || is_newer(zone.soa().serial, it.zone().soa().serial)
+        });
+        match journal.and_then(|it| Some((it.zone(), it.since(serial)?))) {
+            Some((last, steps)) => (Content::Steps(Arc::clone(last), steps), "ixfr"),
             None => (Content::Whole(current), "axfr"),
         }
     }
