@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
 use portolan_testkit::cluster::Cluster;
 use portolan_testkit::docker::FakeContainer;
 
@@ -100,7 +101,7 @@ fn await_everywhere(cluster: &Cluster, name: &str, wanted: &[Ipv4Addr]) -> anyho
         for node in cluster.nodes() {
             let reply = node.ask(name)?;
             ensure!(
-                reply.addresses.iter().eq(wanted),
+                reply.rcode == ResponseCode::NoError && reply.addresses.iter().eq(wanted),
                 "{reply:?}\n{}",
                 node.output()
             );

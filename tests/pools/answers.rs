@@ -26,6 +26,35 @@ fn both(pools: &str) -> anyhow::Result<[Site; 2]> {
 }
 
 #[test]
+fn explain_tells_of_a_backup_and_names_dead_targets_first() -> anyhow::Result<()> {
+    let port = free_port();
+    let _backup = Service::start("127.0.0.6", port)?;
+    let site = Site::start(&corefile(&format!(
+        "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4 off; backup 127.0.0.5 127.0.0.6; check tcp {port}; {QUICK}; }}"
+    )))?;
+    await_told(
+        &site,
+        "explain www.example.org",
+        &["answers with a backup. 127.0.0.5 is down"],
+    )
+    .map(drop)
+}
+
+#[test]
+fn a_check_that_is_missing_or_written_as_a_label_is_told() -> anyhow::Result<()> {
+    for (line, told) in [
+        ("backup 127.0.0.3", "'backup' without 'check'"),
+        ("interval 5s", "'interval' without 'check'"),
+        ("check http:80/h", "'check http 80/h'"),
+    ] {
+        let text = format!("example.org {{\npool example.org {{\ntarget 127.0.0.2\n{line}\n}}\n}}");
+        let ended = crate::cli::site::run(&["check", "Corefile"], &[("Corefile", &text)])?;
+        ensure!(ended.stderr.contains(told), "{ended:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn p1_the_first_query_gets_all_targets() -> anyhow::Result<()> {
     for site in both(&format!(
         "pool www.example.org *.example.org {{; target 127.0.0.2 127.0.0.3; interval 1h; check tcp {}; }}",

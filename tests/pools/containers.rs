@@ -22,7 +22,7 @@ fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
     await_told(
         &site,
         "explain app.example.org",
-        &["The check fails for container"],
+        &["The check fails for container", "refused"],
     )?;
     service.respond("503 Unavailable", "");
     await_addresses(&site, "app", "127.0.0.2 127.0.0.3")?;
@@ -35,6 +35,21 @@ fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
     await_addresses(&site, "app", "127.0.0.2")?;
     engine.control().destroy("127.0.0.2");
     await_addresses(&site, "app", "127.0.0.3")
+}
+
+#[test]
+fn the_failing_check_of_an_only_container_is_told_with_its_cause() -> anyhow::Result<()> {
+    let port = free_port();
+    let service = Service::start("127.0.0.2", port)?;
+    service.respond("503 Unavailable", "");
+    let (site, _engine) = start(&["127.0.0.2"], port, "")?;
+
+    for command in ["explain app.example.org", "pools", "status"] {
+        await_told(&site, command, &["container", "status 503"])?;
+    }
+    super::site::ensure_described(&site, "/pools")?;
+    service.respond("200 OK", "");
+    await_told(&site, "pools", &["no 'pool'"]).map(drop)
 }
 
 #[test]

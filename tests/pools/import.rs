@@ -62,6 +62,13 @@ fn a_mistake_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_bare_name_is_shown_the_form_of_a_list() -> anyhow::Result<()> {
+    let ended = import("{} --alias-zones example.net")?;
+    ensure!(ended.stderr.contains(r#"'["example.org"]'"#), "{ended:?}");
+    Ok(())
+}
+
 /// Imports a command line that ends in `--zone-resolutions` and `rest`.
 fn import(rest: &str) -> anyhow::Result<Ended> {
     let line = format!(

@@ -13,7 +13,8 @@ use crate::publish::site::{eventually, soak_time};
 use crate::support::{needs, needs_root};
 
 #[test]
-fn timing_dead_targets_go_in_time_and_live_ones_stay_despite_loss() -> anyhow::Result<()> {
+fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() -> anyhow::Result<()>
+{
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(());
     }
@@ -56,8 +57,13 @@ fn timing_dead_targets_go_in_time_and_live_ones_stay_despite_loss() -> anyhow::R
             ensure!(died.elapsed().as_secs() < most);
         }
 
+        // Loss shows only over many intervals: `just soak-pools`.
+        let soak = soak_time(0);
+        if soak.is_zero() {
+            return Ok(());
+        }
         network.lose(0.05)?;
-        let end = clock() + soak_time(1);
+        let end = clock() + soak;
         while clock() < end {
             ensure!(
                 addresses(&site, "tcp")? == address && addresses(&site, "http")? == address,

@@ -69,6 +69,55 @@ fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Result<()> {
+    for (target, more, waits) in [
+        ("wan", "", false),
+        ("192.168.1.2", "target wan", false),
+        ("wan6; backup 192.0.2.9", "", true),
+    ] {
+        let Some(mock) = Mock::start()? else {
+            return Ok(());
+        };
+        let (_services, url) = servers(&[("200 OK", "192.0.2.2")])?;
+        for (target, more) in [("192.0.2.1 2001:db8::1", ""), (target, more)] {
+            let text =
+                crate::cli::site::Ports::choose().fill(&configuration(&mock, &url, target, more));
+            run(
+                &["publish", "--once"],
+                &[("Corefile", &text), ("token", TOKEN)],
+            )?;
+        }
+
+        let values = mock.values("gandi", "home")?;
+        let v4 = if waits { "192.0.2.1" } else { "192.0.2.2" };
+        ensure!(
+            values.contains(v4) && values.contains("2001:db8::1"),
+            "{target}: {values}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let directory = tempfile::tempdir()?;
+    let routers = "http:\n  routers:\n    nas:\n      rule: Host(`nas.example.org`)\n";
+    std::fs::write(directory.path().join("nas.yml"), routers)?;
+    let text = corefile(&format!(
+        "traefik-externals {{; directory {}; host_ip wan; }}; pool home.example.org {{; target 192.0.2.1; }}; {}",
+        directory.path().display(),
+        mock.directive("gandi", "names all; zone example.org")
+    ));
+    let site = Site::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
+
+    mock.await_values("gandi", "home", "A 192.0.2.1")?;
+    await_told(&site, "publish", &["nas.example.org. waiting"]).map(drop)
+}
+
 /// A Corefile that publishes a pool with one target, with `more` lines for the publisher.
 fn configuration(mock: &Mock, url: &str, target: &str, more: &str) -> String {
     let publish = mock.directive("gandi", &format!("names all; zone example.org; {more}"));

@@ -121,6 +121,7 @@ fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
             &["wan4 is not known", &format!("{}: {error}", service.url()?)],
         )?;
     }
+    await_told(&site, "wan", &["allow_private"])?;
     for name in ["home", "label", "host"] {
         ensure!(addresses(&site, name)?.is_empty());
         await_told(
@@ -188,6 +189,32 @@ fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> a
         "{raw}"
     );
     ensure!(get(endpoint, "/raw")?.0 == 200 && get(endpoint, "/members")?.0 == 404);
+    Ok(())
+}
+
+#[test]
+fn the_name_of_the_host_exists_before_its_public_address_is_known() -> anyhow::Result<()> {
+    let engine = FakeEngine::apart()?;
+    let site = Site::start(&corefile(&format!(
+        "docker-cluster {{; {}; host_ip wan; host_name me.example.org; }}",
+        engine.property()
+    )))?;
+    await_addresses(&site, "me", "")
+}
+
+#[test]
+fn raw_prefers_a_pool_of_the_public_address_to_a_name_that_has_it_written_out() -> anyhow::Result<()>
+{
+    let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
+    let (site, engine) = start(&format!("http {url}; allow_private"))?;
+    await_addresses(&site, "home", "192.0.2.1")?;
+    let literal = FakeContainer::new("a", "joyride.host.name", "a.example.org");
+    engine
+        .control()
+        .run(literal.with("portolan.target", "192.0.2.1"));
+
+    await_metric(&site, "state_in_sync", 4.0)?;
+    ensure!(json(&site, "/raw")?["record_state"]["record_data"]["rrset_name"] == "home");
     Ok(())
 }
 

@@ -56,6 +56,9 @@ const BATCH: Duration = Duration::from_millis(100);
 /// A probe that waits for longer counts as late.
 const LATE: Duration = Duration::from_secs(1);
 
+/// A probe that takes longer waits with the silent ones.
+const SLOW: Duration = Duration::from_secs(1);
+
 // === impl Prober ===
 
 impl Prober {
@@ -133,7 +136,8 @@ impl Prober {
     async fn send(&self, probe: Arc<Probe>, families: &Families) -> bool {
         let began = Instant::now();
         let outcome = send(&probe.key).await;
-        let (took, was_silent) = (began.elapsed(), matches!(outcome, Err(Failure::Silent)));
+        let took = began.elapsed();
+        let was_silent = counts_as_silent(&outcome, took);
         let (result, is_news) = match outcome {
             Ok(()) => ("success", probe.note(None)),
             Err(Failure::Wrong(cause)) => ("failure", probe.note(Some(cause))),
@@ -154,5 +158,22 @@ impl Prober {
             .schedule
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether a probe waits behind the others: a slow answer holds a socket as silence does.
+fn counts_as_silent(outcome: &Result<(), Failure>, took: Duration) -> bool {
+    took > SLOW || matches!(outcome, Err(Failure::Silent))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_answer_waits_with_the_silent_ones() {
+        assert!(counts_as_silent(&Ok(()), SLOW * 2));
+        assert!(counts_as_silent(&Err(Failure::Silent), SLOW / 2));
+        assert!(!counts_as_silent(&Ok(()), SLOW / 2));
     }
 }

@@ -6,11 +6,14 @@ use crate::phrase::some;
 use crate::shape::Explanation;
 use crate::terminal::table;
 
-/// A pool.
+/// A pool, or a container whose check fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolItem {
-    /// Its first name.
+    /// Its first name, or `container NAME`.
     pub name: String,
+    /// Whether it is a container. Then it has only the targets that are down, and no addresses.
+    #[serde(default)]
+    pub container: bool,
     /// The addresses that it answers with.
     pub addresses: Vec<String>,
     /// Whether no target is up.
@@ -51,7 +54,8 @@ impl PoolItem {
 
     /// Which targets are out and why, in a sentence; empty if none is.
     pub(crate) fn absences(&self) -> String {
-        let clauses = self.targets.iter().filter_map(
+        let with = |state: &'static str| self.targets.iter().filter(move |it| it.state == state);
+        let clauses = with("down").chain(with("off")).filter_map(
             |TargetItem {
                  address,
                  state,
@@ -79,11 +83,19 @@ impl Explanation {
     /// The same where a pool decides the addresses.
     pub fn of_pool(self, pool: &PoolItem) -> Self {
         let (name, absences) = (&pool.name, pool.absences());
+        let is_backup = pool
+            .targets
+            .iter()
+            .any(|it| it.tier > 1 && pool.addresses.contains(&it.address));
         let (cause, text) = match pool.all_down {
             _ if pool.targets.is_empty() => return self.without_public_address(),
             true => (
                 "all_down",
                 format!("No target of the pool {name} is up, so all_down decides. {absences}"),
+            ),
+            false if is_backup => (
+                "pool",
+                format!("The pool {name} answers with a backup. {absences}"),
             ),
             false => ("pool", format!("The pool {name} says so. {absences}")),
         };
@@ -109,16 +121,27 @@ impl Explanation {
         }
     }
 
-    /// The same where the addresses of some containers are left out.
-    pub fn with_failing(self, containers: &[String]) -> Self {
+    /// The same where some containers fail their checks. `is_elsewhere` says that only another
+    /// host knows why for one of them, `is_served` that they are answered all the same.
+    pub fn with_failing(self, containers: &[String], is_elsewhere: bool, is_served: bool) -> Self {
+        let served = if is_served {
+            " No address passes, so none is left out."
+        } else {
+            ""
+        };
+        let remedy = if is_elsewhere {
+            "portolan pools on that host says why."
+        } else {
+            "Mend the service, or its label portolan.check."
+        };
         Self {
             cause: "check_fails".to_owned(),
             text: format!(
-                "{} The check fails for {}.",
+                "{} The check fails for {}.{served}",
                 self.text,
                 some(containers, MAX_NAMED)
             ),
-            remedy: Some("The log of that host says why, behind \"target is down\".".to_owned()),
+            remedy: Some(remedy.to_owned()),
             ..self
         }
     }
@@ -142,7 +165,9 @@ pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
                 it.address.clone(),
                 it.tier.to_string(),
                 it.state.clone(),
-                if pool.addresses.contains(&it.address) {
+                if pool.container {
+                    "-"
+                } else if pool.addresses.contains(&it.address) {
                     "yes"
                 } else {
                     "no"

@@ -129,8 +129,9 @@ fn json(text: &str) -> anyhow::Result<Value> {
 
 /// Reads a list of names.
 fn names(text: &str) -> anyhow::Result<Vec<String>> {
-    let remedy = r#"write a list of names, such as ["example.org"]"#;
-    json(text)?
+    let remedy = r#"write a list of names, such as '["example.org"]'"#;
+    json(text)
+        .context(remedy)?
         .as_array()
         .context(remedy)?
         .iter()

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use portolan_check::{Probe, Prober};
 use portolan_proto::Rdata;
 use portolan_table::{Change, Row, Source};
+use portolan_target::Public;
 use tokio::sync::watch;
 
 use crate::config::Config;
@@ -19,12 +20,40 @@ use crate::labels::shown;
 pub(crate) struct Checks {
     /// Sends probes, and tells when their results change.
     prober: Option<(Prober, watch::Receiver<()>)>,
-    /// Whether addresses of other hosts may be probed.
-    may_leave: bool,
+    /// Takes the checks that fail.
+    failing: watch::Sender<Vec<FailingCheck>>,
     /// The containers that have a check.
     containers: BTreeMap<Source, Checked>,
     /// Whether it was said that names lack the public address.
     has_warned: bool,
+}
+
+/// An address of a container that fails its check.
+#[derive(Clone, Debug)]
+pub struct FailingCheck {
+    /// The container.
+    pub source: Source,
+    /// Its name, fit to be shown.
+    pub name: String,
+    /// The address.
+    pub address: IpAddr,
+    /// What probes it.
+    probe: Weak<Probe>,
+}
+
+/// Where the check of a container may go.
+#[derive(Default)]
+pub(crate) struct Reach<'a> {
+    /// What `host_ip` stands for.
+    pub(crate) host_ips: &'a [IpAddr],
+    /// The public address, if it is among those: it may be a router's.
+    pub(crate) public: Option<Public>,
+    /// The addresses of the container, which mean something on its host only.
+    pub(crate) container: &'a [IpAddr],
+    /// Whether the engine is known to be on this machine.
+    pub(crate) is_local: bool,
+    /// Whether other hosts may be probed.
+    pub(crate) is_anywhere: bool,
 }
 
 /// A container with a check.
@@ -61,7 +90,7 @@ impl Checks {
                 .prober
                 .as_ref()
                 .map(|prober| (prober.clone(), prober.changes())),
-            may_leave: config.checks_anywhere,
+            failing: config.failing.clone(),
             containers: BTreeMap::new(),
             has_warned: false,
         }
@@ -69,7 +98,7 @@ impl Checks {
 
     /// Starts and ends probes as changes ask for, and marks their rows.
     pub(crate) fn pass(&mut self, changes: &mut [Change], inventory: &Inventory) {
-        let mut interfaces = None;
+        let mut interfaces: Option<Vec<IpAddr>> = None;
 
         for change in changes {
             let (Source::Container { id, name, .. }, Some((prober, _))) =
@@ -83,20 +112,16 @@ impl Checks {
                 tracing::warn!(plugin = "docker-cluster", container = %shown(name), "names have no address until wan-address has found the public one");
             }
             let mut checked = self.containers.remove(&change.source).unwrap_or_default();
-            let Some((label, mut own)) = inventory.check_of(id) else {
+            let Some((label, reach)) = inventory.check_of(id) else {
                 continue;
             };
             checked.name = shown(name);
-            own.extend(
-                interfaces
-                    .get_or_insert_with(host_addresses)
-                    .iter()
-                    .map(|it| it.address),
-            );
+            let interfaces = interfaces
+                .get_or_insert_with(|| host_addresses().iter().map(|it| it.address).collect());
             let others = self.containers.values().flat_map(|it| &it.targets);
             let room = MAX_PROBES.saturating_sub(others.filter(|it| it.probe.is_some()).count());
             checked.take(change, room, &|address| {
-                permit(address, &own, self.may_leave)?;
+                permit(address, &reach, interfaces)?;
                 Ok(prober.probe(address, &label.check, label.timing))
             });
             checked.mark(change);
@@ -104,6 +129,7 @@ impl Checks {
                 self.containers.insert(change.source.clone(), checked);
             }
         }
+        self.tell();
     }
 
     /// Waits for results, and gives the changes that follow from them. Cancel safe.
@@ -121,7 +147,36 @@ impl Checks {
                 }
             }
         }
+        if !changes.is_empty() {
+            self.tell();
+        }
         changes
+    }
+
+    /// Tells which checks fail.
+    fn tell(&self) {
+        let mut failing = Vec::new();
+        for (source, checked) in &self.containers {
+            for target in checked.targets.iter().filter(|it| it.is_down) {
+                failing.extend(target.probe.as_ref().map(|probe| FailingCheck {
+                    source: source.clone(),
+                    name: checked.name.clone(),
+                    address: target.address,
+                    probe: Arc::downgrade(probe),
+                }));
+            }
+        }
+        self.failing.send_replace(failing);
+    }
+}
+
+// === impl FailingCheck ===
+
+impl FailingCheck {
+    /// The check and why it failed last, unless it has just passed or ended.
+    pub fn cause(&self) -> Option<String> {
+        let probe = self.probe.upgrade()?;
+        Some(format!("{}: {}", probe.check(), probe.cause()?))
     }
 }
 
@@ -220,8 +275,8 @@ fn address_of(row: &Row) -> Option<IpAddr> {
     }
 }
 
-/// Whether a label may have an address probed. `own` are those of this host and the container.
-fn permit(address: IpAddr, own: &[IpAddr], may_leave: bool) -> Result<(), &'static str> {
+/// Whether a label may have an address probed. `interfaces` are those of this machine.
+fn permit(address: IpAddr, reach: &Reach<'_>, interfaces: &[IpAddr]) -> Result<(), &'static str> {
     let address = address.to_canonical();
     // The metadata services of clouds are link-local.
     let is_link_local = match address {
@@ -231,8 +286,13 @@ fn permit(address: IpAddr, own: &[IpAddr], may_leave: bool) -> Result<(), &'stat
     if is_link_local || address.is_multicast() || address.is_unspecified() {
         return Err("link-local, multicast and unspecified addresses never are");
     }
-    if !(may_leave || address.is_loopback() || own.contains(&address)) {
-        return Err("it is not of this host; 'label_checks any' allows that");
+    let is_host =
+        reach.host_ips.contains(&address) && !reach.public.is_some_and(|it| it.has(address));
+    let is_here = address.is_loopback()
+        || interfaces.contains(&address)
+        || reach.container.contains(&address);
+    if !(reach.is_anywhere || is_host || reach.is_local && is_here) {
+        return Err("it is not of the engine's host; 'label_checks any' allows that");
     }
     Ok(())
 }
@@ -252,15 +312,43 @@ mod tests {
             "::ffff:0.0.0.0",
         ] {
             let address = text.parse().unwrap();
-            assert!(permit(address, &[address], true).is_err(), "{text}");
+            let reach = Reach {
+                is_anywhere: true,
+                ..Reach::default()
+            };
+            assert!(permit(address, &reach, &[address]).is_err(), "{text}");
         }
     }
 
     #[test]
     fn other_hosts_take_the_word_of_the_operator() {
-        let [own, other] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
-        assert!(permit(own, &[own], false).is_ok());
-        assert!(permit(other, &[own], false).is_err());
-        assert!(permit(other, &[own], true).is_ok());
+        let [host, interface, container, router, other] =
+            [1, 2, 3, 4, 5].map(|last| IpAddr::from([192, 0, 2, last]));
+        let all = [
+            host,
+            [127, 0, 0, 1].into(),
+            interface,
+            container,
+            router,
+            other,
+        ];
+        for (is_local, is_anywhere, count) in
+            [(false, false, 1), (true, false, 4), (false, true, 6)]
+        {
+            let reach = Reach {
+                host_ips: &[host, router],
+                public: Some(Public {
+                    v4: Some([192, 0, 2, 4].into()),
+                    ..Public::default()
+                }),
+                container: &[container],
+                is_local,
+                is_anywhere,
+            };
+            let permitted = all
+                .into_iter()
+                .filter(|it| permit(*it, &reach, &[interface]).is_ok());
+            assert_eq!(permitted.collect::<Vec<_>>(), all[..count]);
+        }
     }
 }

@@ -11,6 +11,7 @@ use portolan_target::Public;
 use portolan_text::Selector;
 use tokio::sync::watch;
 
+use crate::checks::FailingCheck;
 use crate::endpoint::Endpoint;
 use crate::labels::Wanted;
 use crate::pattern::Derived;
@@ -60,6 +61,8 @@ pub struct Config {
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
     /// Whether they are the public ones: then names exist before they are known.
     pub host_is_public: bool,
+    /// Whether they are those of both families, of which one may not be known.
+    pub host_is_wan: bool,
     /// Whether names point to the container's own address instead, and in which
     /// networks it is looked for, first one first; none for the one that is its way out.
     pub own_networks: Option<Vec<String>>,
@@ -78,6 +81,8 @@ pub struct Config {
     pub prober: Option<Prober>,
     /// Whether those may go to other hosts.
     pub checks_anywhere: bool,
+    /// Takes the checks that fail.
+    pub failing: watch::Sender<Vec<FailingCheck>>,
     /// Whether addresses get PTR records.
     pub reverse: bool,
     /// How many names one container may have.
@@ -112,6 +117,7 @@ impl Config {
             only: Vec::new(),
             host_ips: watch::channel(host_ips).1,
             host_is_public: false,
+            host_is_wan: false,
             own_networks: None,
             ttl: DEFAULT_TTL,
             linger: DEFAULT_LINGER,
@@ -120,6 +126,7 @@ impl Config {
             public: watch::channel(Public::default()).1,
             prober: None,
             checks_anywhere: false,
+            failing: watch::Sender::default(),
             reverse: false,
             max_names: DEFAULT_MAX_NAMES,
             reconcile: DEFAULT_RECONCILE,

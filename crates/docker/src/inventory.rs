@@ -53,7 +53,9 @@ use self::teller::Teller;
 use self::teller::points_to;
 use self::unseen::Unseen;
 use self::vacant::Vacant;
+use crate::checks::Reach;
 use crate::config::Config;
+use crate::endpoint::Endpoint;
 use crate::labels;
 use crate::labels::Problems;
 use crate::list::List;
@@ -449,19 +451,21 @@ impl Inventory {
         alarm.into_iter().chain(others.into_iter().flatten()).min()
     }
 
-    /// The check that a container asks for, and the addresses that the configuration and the
-    /// engine give it.
-    pub(crate) fn check_of(&self, id: &str) -> Option<(&labels::LabelCheck, Vec<IpAddr>)> {
+    /// The check that a container asks for, and where it may go.
+    pub(crate) fn check_of(&self, id: &str) -> Option<(&labels::LabelCheck, Reach<'_>)> {
         let container = self.containers.get(id)?;
         let check = container.records.as_ref()?.check()?;
-        Some((
-            check,
-            [
-                &self.host_ips,
-                container.addresses.as_deref().unwrap_or_default(),
-            ]
-            .concat(),
-        ))
+        let reach = Reach {
+            host_ips: &self.host_ips,
+            public: self
+                .config
+                .host_is_public
+                .then(|| *self.config.public.borrow()),
+            container: container.addresses.as_deref().unwrap_or_default(),
+            is_local: matches!(self.config.endpoint, Endpoint::Unix(_)),
+            is_anywhere: self.config.checks_anywhere,
+        };
+        Some((check, reach))
     }
 
     /// Until when the rows of a container stay that has lost its process.

@@ -44,6 +44,7 @@ mod variables;
 mod version;
 mod watcher;
 
+pub use checks::FailingCheck;
 pub use config::Config;
 pub use config::DEFAULT_LABELS;
 pub use config::DEFAULT_LINGER;

@@ -94,6 +94,15 @@ impl Records {
         }
     }
 
+    /// Whether the public address, where names point to it, is that of both families.
+    pub(crate) fn is_wan(&self, config: &Config) -> bool {
+        match self.target.as_deref() {
+            Some(Target::Public(targets)) => targets.contains(&portolan_target::Target::Wan),
+            Some(Target::Host) | None => config.host_is_wan,
+            Some(_) => false,
+        }
+    }
+
     /// The network that the container's label asks for, if it does.
     pub(crate) fn network_asked_for(&self) -> Option<&str> {
         match self.target.as_deref() {

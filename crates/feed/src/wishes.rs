@@ -13,7 +13,8 @@ use tokio::sync::watch;
 pub struct Wish {
     /// The name.
     pub name: Name,
-    /// Its addresses, or the name that it is an alias of.
+    /// Its addresses, or the name that it is an alias of. Beside an address, the unspecified
+    /// one of the other family says that this family is not known.
     pub data: Vec<Rdata>,
     /// TTL in seconds, if the source has one.
     pub ttl: Option<u32>,
@@ -49,6 +50,18 @@ pub type Wanted = BTreeMap<Source, Arc<[Wish]>>;
 // === impl Wish ===
 
 impl Wish {
+    /// If it has addresses of one family only, says that those of the other are not known:
+    /// publishers then leave them as they are.
+    pub fn leave_other_family(&mut self) {
+        let has_v4 = self.data.iter().any(|it| matches!(it, Rdata::A(_)));
+        let has_v6 = self.data.iter().any(|it| matches!(it, Rdata::Aaaa(_)));
+        match (has_v4, has_v6) {
+            (true, false) => self.data.push(Rdata::Aaaa(0.into())),
+            (false, true) => self.data.push(Rdata::A(0.into())),
+            _ => {}
+        }
+    }
+
     /// Whether it is for a publisher.
     pub fn is_for(&self, publisher: &str) -> bool {
         self.publishers.is_empty() || self.publishers.iter().any(|it| **it == *publisher)

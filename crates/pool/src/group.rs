@@ -1,6 +1,8 @@
 //! The pools of one server block.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use portolan_target::Pool;
 
 use crate::running::Running;
 use crate::status::PoolStatus;
@@ -17,6 +19,15 @@ impl Group {
             .iter()
             .find(|it| *it.name == *name)
             .map(Running::status)
+    }
+
+    /// The pools that depend on the public address.
+    pub fn public(&self) -> Vec<Arc<Pool>> {
+        self.lock()
+            .iter()
+            .filter(|it| it.pool.is_public())
+            .map(|it| Arc::clone(&it.pool))
+            .collect()
     }
 
     /// The pools, locked.

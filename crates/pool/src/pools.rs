@@ -52,21 +52,25 @@ impl Pools {
         }
     }
 
-    /// The pools of a block. Each goes on from what one of its name answers now, so that
+    /// The pools of a block. Each goes on from what its predecessor answers now, so that
     /// `all_down last` outlasts a reload.
     pub fn group(&self, pools: &[Arc<Pool>]) -> Arc<Group> {
-        let mut before = BTreeMap::new();
+        let mut before: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for group in self.served.borrow().iter() {
-            before.extend(
-                group
-                    .lock()
-                    .iter()
-                    .map(|it| (Arc::clone(&it.name), it.answer.clone())),
-            );
+            for it in group.lock().iter() {
+                before
+                    .entry(Arc::clone(&it.name))
+                    .or_default()
+                    .push((Arc::clone(&it.pool), it.answer.clone()));
+            }
         }
         let pools = pools.iter().map(|pool| {
             let mut running = Running::new(Arc::clone(pool));
-            running.answer = before.get(&running.name).cloned().unwrap_or_default();
+            let namesakes = before.get(&running.name);
+            running.answer = namesakes
+                .and_then(|it| predecessor(pool, it))
+                .cloned()
+                .unwrap_or_default();
             running
         });
         Arc::new(Group(Mutex::new(pools.collect())))
@@ -164,5 +168,45 @@ impl Pools {
             }
         }
         changes
+    }
+}
+
+/// Of the pools that had its name, in whatever block, the one that is most like `pool`.
+fn predecessor<'a, T>(pool: &Pool, namesakes: &'a [(Arc<Pool>, T)]) -> Option<&'a T> {
+    let likeness = |other: &Pool| {
+        let shared = pool
+            .targets
+            .iter()
+            .filter(|own| other.targets.iter().any(|it| it.target == own.target));
+        (other == pool, shared.count(), other.checks == pool.checks)
+    };
+    namesakes
+        .iter()
+        .max_by_key(|(other, _)| likeness(other))
+        .map(|(_, state)| state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pool_does_not_go_on_from_its_namesake_in_another_block() {
+        let pool = |last, ttl| {
+            let target = portolan_target::PoolTarget {
+                target: portolan_target::Target::Fixed([192, 0, 2, last].into()),
+                tier: 0,
+                weight: 1,
+                is_off: false,
+            };
+            Arc::new(Pool {
+                targets: vec![target],
+                ttl,
+                ..Pool::new(Vec::new())
+            })
+        };
+        let before = [(pool(1, 30), 'a'), (pool(2, 30), 'b'), (pool(2, 60), 'c')];
+        assert_eq!(predecessor(&pool(1, 99), &before), Some(&'a'));
+        assert_eq!(predecessor(&pool(2, 30), &before), Some(&'b'));
     }
 }

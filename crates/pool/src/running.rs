@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_check::{Probe, Prober};
 use portolan_feed::{Ground, Wish};
 use portolan_table::Row;
-use portolan_target::{Count, Pool, Public, Tally};
+use portolan_target::{Count, Pool, Public, Tally, Target};
 use tokio::time::Instant;
 
 use crate::answer::Answer;
@@ -24,6 +24,8 @@ pub(crate) struct Running {
     targets: Vec<Probed>,
     /// The public address that these were made with.
     public: Option<Public>,
+    /// Whether other servers were told an address of IPv4, and one of IPv6.
+    told: [bool; 2],
 }
 
 /// A target and its probes.
@@ -54,6 +56,7 @@ impl Running {
             answer: Answer::default(),
             targets: Vec::new(),
             public: None,
+            told: [false; 2],
         }
     }
 
@@ -107,13 +110,9 @@ impl Running {
 
     /// What other servers are told. A name without addresses stays there as it is, so a
     /// restart does not publish a backup while the public address is looked for.
-    pub(crate) fn wishes(&self, public: &Public) -> Vec<Wish> {
-        let is_waiting = public.is_unknown()
-            && self
-                .pool
-                .targets
-                .iter()
-                .any(|it| it.tier == 0 && it.target.is_public());
+    pub(crate) fn wishes(&mut self, public: &Public) -> Vec<Wish> {
+        let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
+        let is_waiting = listed().any(|it| it.tier == 0 && public.resolve(&[it.target]).is_empty());
         let addresses = if is_waiting {
             &[]
         } else {
@@ -127,7 +126,17 @@ impl Running {
             publishers: Vec::new(),
             ground: Ground::Written,
         };
-        self.pool.names.iter().cloned().map(wish).collect()
+        let mut wishes: Vec<Wish> = self.pool.names.iter().cloned().map(wish).collect();
+        for address in addresses {
+            self.told[usize::from(address.is_ipv6())] = true;
+        }
+        // Once a backup has filled the unknown family, what is there is no public address.
+        let lacks_family =
+            (public.v4.is_none() || public.v6.is_none()) && self.told.contains(&false);
+        if lacks_family && listed().any(|it| it.target == Target::Wan) {
+            wishes.iter_mut().for_each(Wish::leave_other_family);
+        }
+        wishes
     }
 
     /// Its part of this member's ballot.

@@ -257,8 +257,9 @@ pub fn plan<'w>(
         settings,
     };
     let mut plan = Plan::default();
-    let mut goals = Goals::of(wishes, zone, settings, |name, goal| {
-        let verdict = judge.wanted(name, goal);
+    let mut goals = Goals::of(wishes, zone, settings, |name, mut goal, unknown| {
+        judge.keep_unknown(name, &mut goal, unknown);
+        let verdict = judge.wanted(name, &goal);
         plan.kept
             .extend(verdict.kept.map(|kept| (name.clone(), kept)));
         plan.changes.extend(verdict.change);

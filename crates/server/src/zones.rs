@@ -125,6 +125,10 @@ impl Stage for ZoneStage {
         let zones = self.zones.now();
         let mut answer = zones.answer(&query.qname.to_name(), query.qtype, query.dnssec_ok());
         if let (Some(chooser), Some(answer)) = (&self.chooser, &mut answer) {
+            // What is signed is chosen among the addresses that the client may get.
+            if let Some(networks) = self.signing.as_ref().and_then(|it| it.networks.as_ref()) {
+                networks.keep_own(request.client.ip(), &mut answer.reply);
+            }
             chooser.choose(request, answer);
         }
         let Some(Answer {

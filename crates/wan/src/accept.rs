@@ -10,9 +10,11 @@ pub(crate) fn accept(
     settings: &WanSettings,
     host: &[HostAddress],
 ) -> Result<IpAddr, &'static str> {
-    if seen.is_unspecified() || seen.is_multicast() || !(settings.allows_private || is_global(seen))
-    {
-        return Err("not globally reachable");
+    if seen.is_unspecified() || seen.is_multicast() {
+        return Err("not the address of one host");
+    }
+    if !(settings.allows_private || is_global(seen)) {
+        return Err("not globally reachable ('allow_private' takes it)");
     }
     match seen {
         IpAddr::V4(_) if !settings.allows_private && is_behind_carrier(host) => {

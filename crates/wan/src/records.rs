@@ -14,6 +14,8 @@ pub(crate) struct Records {
     keepers: BTreeMap<String, Vec<PublicRecord>>,
     /// By name and type, since when a record is behind somewhere.
     behind: BTreeMap<(String, &'static str), Option<Instant>>,
+    /// The names that are configured to follow the address. Others may have it by chance.
+    pub(crate) preferred: Vec<String>,
 }
 
 /// So many records of each keeper are followed: each has series of its own.
@@ -78,7 +80,7 @@ impl Records {
         }
     }
 
-    /// The first A record, that with the fewest labels, and whether it is in sync everywhere.
+    /// The first A record, by preference and fewest labels, and whether it is in sync everywhere.
     /// What a publisher says of it comes before what is answered here.
     pub(crate) fn first(&self) -> Option<(PublicRecord, bool)> {
         let records = self
@@ -87,7 +89,10 @@ impl Records {
             .rev()
             .flatten()
             .filter(|it| it.address.is_ipv4());
-        let first = records.min_by_key(|it| (it.name.label_count(), it.name.to_string()))?;
+        let first = records.min_by_key(|it| {
+            let name = it.name.to_string();
+            (!self.preferred.contains(&name), it.name.label_count(), name)
+        })?;
         Some((first.clone(), self.behind.get(&labels(first))?.is_none()))
     }
 

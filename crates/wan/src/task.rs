@@ -116,6 +116,11 @@ impl Wan {
         }
     }
 
+    /// These names, with their final dots, come before others as the first record.
+    pub fn prefer(&self, names: Vec<String>) {
+        self.lock().records.preferred = names;
+    }
+
     /// The first record that points to `wan4`, and whether it is in sync everywhere.
     pub fn first_record(&self) -> Option<(PublicRecord, bool)> {
         self.lock().records.first()

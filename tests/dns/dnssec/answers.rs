@@ -222,6 +222,22 @@ fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Resu
 }
 
 #[test]
+fn a_pool_draws_among_the_addresses_of_a_clients_network() -> anyhow::Result<()> {
+    if !are_there() {
+        return Ok(());
+    }
+    let plan = Plan {
+        docker: "localise_queries 127.0.0.0/8",
+        lines: "pool lb.example.org {\ntarget 127.0.0.9\ntarget 192.0.2.9 weight 255\nanswer 1\n}",
+        ..Plan::default()
+    };
+    let key = Key::usual()?;
+    let site = Site::start(&[&key], plan)?;
+    site.says("lb A +dnssec", &["127.0.0.9", "RRSIG", "!192.0.2.9"])?;
+    Ok(())
+}
+
+#[test]
 fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> {
     if !are_there() {
         return Ok(());

@@ -103,9 +103,25 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             timeout: None,
         };
         let mut is_sound = true;
+        let mut idle = Vec::new();
         scope.properties(directive, |words, _| {
+            let property = words.current();
+            if matches!(
+                &*property.text,
+                "backup" | "interval" | "timeout" | "rise" | "fall"
+            ) {
+                idle.push((property.position.clone(), property.text.clone()));
+            }
             draft.read(words).inspect_err(|_| is_sound = false)
         });
+        if is_sound && draft.pool.checks.is_empty() {
+            for (position, property) in idle {
+                let message = format!(
+                    "'{property}' without 'check': no target is ever found down; add one, such as 'check tcp 80'"
+                );
+                scope.sink.warn(&position, message);
+            }
+        }
         match draft.finish() {
             Ok(pool) => pools.push(Located::new(Arc::new(pool), &directive.name.position)),
             Err(message) if is_sound => scope.error_at(&directive.name, message),
@@ -230,6 +246,13 @@ impl Draft {
         }
         let tokens = words.some()?;
         let texts: Vec<&str> = tokens.iter().map(|token| token.text.as_str()).collect();
+        if let Some(first) = tokens.first()
+            && let Some((kind @ ("tcp" | "http" | "https" | "dns"), rest)) =
+                first.text.split_once(':')
+        {
+            let message = format!("write a space for the colon: 'check {kind} {rest}'");
+            return Err(words.error_at(first, message));
+        }
         let name = self.pool.names.first().cloned().unwrap_or_else(Name::root);
         let check = Check::parse(&texts, &name).map_err(|error| match tokens.get(error.word) {
             Some(token) => words.error_at(token, format!("'{}': {}", token.text, error.remedy)),

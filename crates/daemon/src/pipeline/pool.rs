@@ -90,6 +90,10 @@ impl Finisher for Draw {
         let Answer {
             reply, unsigned, ..
         } = answer;
+        // What is not signed here is drawn last, from what `localise_queries` leaves.
+        if unsigned.is_empty() {
+            return;
+        }
         // A signature for the usual TTL holds for the short one, too.
         for set in unsigned {
             if matches!(set.rtype, Rtype::A | Rtype::AAAA)

@@ -8,7 +8,8 @@ use std::time::Duration;
 use portolan_config::ServerBlock;
 use portolan_feed::{Feed, Ground, Listener, Wanted, Wish, Wishes};
 use portolan_proto::{Name, Rtype};
-use portolan_table::Row;
+use portolan_table::{Row, Source as Origin};
+use portolan_target::Target;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -42,6 +43,8 @@ pub(crate) struct Gatherer {
     zones: Vec<Name>,
     /// The publishers of all names, and their zones if the configuration has them.
     publishers: Vec<(Arc<str>, Vec<Name>)>,
+    /// Whether the names in Traefik's files point to `wan`.
+    traefik_is_wan: bool,
 }
 
 /// How often it says that it waits for a source.
@@ -91,6 +94,10 @@ impl Gatherer {
                 .chain(files)
                 .collect(),
             zones: block.zones().cloned().collect(),
+            traefik_is_wan: block
+                .traefik_externals
+                .iter()
+                .any(|it| it.host.public.contains(&Target::Wan)),
             publishers: publishers
                 .map(|it| (it.name.as_str().into(), it.zones.clone()))
                 .collect(),
@@ -132,7 +139,7 @@ impl Gatherer {
         let mut own: Vec<_> = self.sources.iter().map(|it| it.own.listen()).collect();
         loop {
             let layers = feeds.iter_mut().zip(&mut own).map(|((feed, rows), own)| {
-                update(rows, feed);
+                update(rows, feed, self.traefik_is_wan);
                 let mut wanted = own.borrow_and_update().clone();
                 wanted.extend(rows.clone());
                 wanted
@@ -195,10 +202,14 @@ impl Gatherer {
 }
 
 /// Makes wishes of the rows that have changed. Publishers choose TTLs and reverse records.
-fn update(wanted: &mut Wanted, feed: &Listener) {
+fn update(wanted: &mut Wanted, feed: &Listener, traefik_is_wan: bool) {
     let wish = |row: &Row| Wish {
         name: row.owner.clone(),
-        data: vec![row.rdata.clone()],
+        data: if row.is_placeholder() {
+            Vec::new()
+        } else {
+            vec![row.rdata.clone()]
+        },
         ttl: None,
         proxied: None,
         publishers: Vec::new(),
@@ -206,7 +217,11 @@ fn update(wanted: &mut Wanted, feed: &Listener) {
     };
     for (origin, rows) in feed.take() {
         let forward = rows.iter().filter(|row| row.rdata.rtype() != Rtype::PTR);
-        wanted.insert(origin, forward.map(wish).collect());
+        let mut wishes: Vec<Wish> = forward.map(wish).collect();
+        if traefik_is_wan && matches!(origin, Origin::TraefikFile(_)) {
+            wishes.iter_mut().for_each(Wish::leave_other_family);
+        }
+        wanted.insert(origin, wishes.into());
     }
     wanted.retain(|_, wishes| !wishes.is_empty());
 }

@@ -36,6 +36,8 @@ pub(crate) struct Engine {
     pub(crate) name: Arc<str>,
     /// Tells about its containers.
     pub(crate) reasons: docker::Reasons,
+    /// The checks of its containers that fail.
+    failing: watch::Receiver<Vec<docker::FailingCheck>>,
     /// Since when it has been away, if it is.
     pub(crate) away: watch::Receiver<Option<SystemTime>>,
 }
@@ -43,6 +45,17 @@ pub(crate) struct Engine {
 // === impl Tellers ===
 
 impl Tellers {
+    /// The checks of containers that fail.
+    pub(crate) fn failing_checks(&self) -> Vec<docker::FailingCheck> {
+        match self {
+            Self::Engines(engines) => engines
+                .iter()
+                .flat_map(|it| it.failing.borrow().clone())
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The pools, if that is what the source is.
     pub(crate) fn pools(&self) -> Option<&Arc<Group>> {
         match self {
@@ -59,6 +72,7 @@ impl Engine {
     pub(super) fn new(
         name: Arc<str>,
         reasons: docker::Reasons,
+        failing: watch::Receiver<Vec<docker::FailingCheck>>,
         connected: watch::Receiver<bool>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
@@ -69,6 +83,7 @@ impl Engine {
         Self {
             name,
             reasons,
+            failing,
             away,
         }
     }

@@ -34,6 +34,17 @@ pub(crate) async fn follow(
     builder: BuilderHandle,
     layout: Arc<Layout>,
 ) {
+    let mut names = Vec::new();
+    for group in layout.sources.iter().filter_map(|it| it.tellers.pools()) {
+        names.extend(
+            group
+                .public()
+                .iter()
+                .flat_map(|it| &it.names)
+                .map(ToString::to_string),
+        );
+    }
+    wan.prefer(names);
     let changes = Arc::new(Changes::default());
     builder
         .add_follower(Arc::<Changes>::downgrade(&changes))

@@ -55,6 +55,12 @@ impl Teller<'_> {
             if self.config.wishes_all {
                 wishes.extend(records.unlabelled_wishes(host_ips));
             }
+            if records.is_wan(self.config) {
+                let data = records.data(host_ips);
+                for wish in wishes.iter_mut().filter(|it| it.data == data) {
+                    wish.leave_other_family();
+                }
+            }
             let source = source(self.config, self.id, name);
             actions.wishes.push((source, wishes));
         }

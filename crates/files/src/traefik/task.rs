@@ -168,7 +168,9 @@ impl TraefikTask {
     fn has_all(&self) -> bool {
         self.follower.has_read_all()
             && self.environment.has_read_all()
-            && (!self.host_ips.is_empty() || self.ledger.name_count() == 0)
+            && (!self.host_ips.is_empty()
+                || self.config.host_is_public
+                || self.ledger.name_count() == 0)
     }
 
     /// The changes that follow from a look.

@@ -20,7 +20,8 @@ use crate::mark;
 /// What is published in the place of addresses that others are not told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// These addresses; none while the public address is not known.
+    /// These addresses; none while the public address is not known. An unspecified one
+    /// stands for a family that is not known.
     Addresses(Vec<IpAddr>),
     /// An alias of this name.
     Alias(Name),
@@ -60,6 +61,8 @@ struct Merged {
     has_private: bool,
     /// Whether there are values of a type that is not published.
     has_other_type: bool,
+    /// The types whose addresses a source does not know.
+    unknown: BTreeSet<Rtype>,
     /// The lowest TTL.
     ttl: Option<u32>,
     /// Whether a source wants it proxied, if any says something.
@@ -70,11 +73,12 @@ struct Merged {
 
 impl<'w> Goals<'w> {
     /// Merges the wishes for a zone, and hands over `each` goal: together they would be large.
+    /// With it come the types whose addresses are not known.
     pub(super) fn of(
         wishes: impl IntoIterator<Item = &'w Wish>,
         zone: &dyn Content,
         settings: &Settings,
-        mut each: impl FnMut(&Name, &Goal),
+        mut each: impl FnMut(&Name, Goal, &BTreeSet<Rtype>),
     ) -> Self {
         let mut within = Vec::new();
         let mut goals = Self::default();
@@ -130,7 +134,8 @@ impl<'w> Goals<'w> {
                 goals.keep(name, State::Private, why);
             } else {
                 goals.wanted.push(name);
-                each(name, &merged.goal(name, settings));
+                let unknown = std::mem::take(&mut merged.unknown);
+                each(name, merged.goal(name, settings), &unknown);
             }
         }
         goals
@@ -181,6 +186,10 @@ impl Merged {
                     continue;
                 }
             };
+            if address.is_unspecified() && wish.data.len() > 1 {
+                self.unknown.insert(value.rtype());
+                continue;
+            }
             if settings.networks.have(address) {
                 self.put(value.clone(), settings);
                 continue;
@@ -189,7 +198,12 @@ impl Merged {
             match &settings.target {
                 Some(Target::Addresses(addresses)) => {
                     for address in addresses {
-                        self.put(Rdata::from(*address), settings);
+                        let value = Rdata::from(*address);
+                        if address.is_unspecified() {
+                            self.unknown.insert(value.rtype());
+                        } else {
+                            self.put(value, settings);
+                        }
                     }
                 }
                 Some(Target::Alias(name)) if *name != wish.name => {

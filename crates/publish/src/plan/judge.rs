@@ -75,6 +75,18 @@ impl Judge<'_> {
         }
     }
 
+    /// Adds our RRsets of `unknown` types to a goal that has none of them, as they are.
+    pub(super) fn keep_unknown(&self, name: &Name, goal: &mut Goal, unknown: &BTreeSet<Rtype>) {
+        let Goal::Addresses(sets) = goal else {
+            return;
+        };
+        for held in unknown.iter().map(|rtype| self.held(name, *rtype)) {
+            if let (Holder::Us(_), Some(set)) = (held.holder, held.set) {
+                sets.entry(held.rtype).or_insert(set);
+            }
+        }
+    }
+
     /// What becomes of a name that nobody wants any more.
     pub(super) fn unwanted(&self, name: &Name) -> Option<Change> {
         let held: Vec<Held> = mark::types(name)

@@ -1,7 +1,7 @@
 //! The public address: as the `target`, and in records that have to follow it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_feed::Wish;
 use portolan_proto::{Name, Rdata};
@@ -58,11 +58,7 @@ impl<P> Publisher<P> {
         let now = *public.changes.borrow_and_update();
         public.known = [now, public.known[0]];
         if !public.targets.is_empty() {
-            let addresses = if now.is_unknown() {
-                Vec::new()
-            } else {
-                now.resolve(&public.targets)
-            };
+            let addresses = instead(&now, &public.targets);
             self.config.settings.target = Some(plan::Target::Addresses(addresses));
         }
         !public.targets.is_empty()
@@ -141,6 +137,19 @@ impl Drop for PublicAddress {
     fn drop(&mut self) {
         self.forget();
     }
+}
+
+/// What `targets` stand for: nothing while one of them has no address.
+fn instead(public: &Public, targets: &[Target]) -> Vec<IpAddr> {
+    if targets.iter().any(|it| public.resolve(&[*it]).is_empty()) {
+        return Vec::new();
+    }
+    let filled = Public {
+        v4: public.v4.or(Some(Ipv4Addr::UNSPECIFIED)),
+        v6: public.v6.or(Some(Ipv6Addr::UNSPECIFIED)),
+        ..*public
+    };
+    filled.resolve(targets)
 }
 
 /// How a record is once its zone has been listed.

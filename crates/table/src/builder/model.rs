@@ -23,7 +23,7 @@ use crate::Holdings;
 use crate::Lookup;
 use crate::Row;
 use crate::WildcardDepth;
-use crate::row::STANDBY;
+use crate::row::{DOWN, STANDBY, seconds};
 
 proptest! {
     #[test]
@@ -178,7 +178,7 @@ impl Pair {
                 let of_source = self.model.rows.get(&key).map_or(&[][..], Vec::as_slice);
                 prop_assert!(of_source.iter().any(|row| row.owner == name
                     && row.rdata == explanation.rdata
-                    && row.ttl & !STANDBY == explanation.ttl));
+                    && seconds(row.ttl) == explanation.ttl));
             }
             rows += explanations.len();
             hidden += explanations.iter().filter(|e| e.hidden.is_some()).count();
@@ -276,13 +276,16 @@ fn answer(rows: &[&Row], qtype: Rtype) -> Found {
     if qtype == Rtype::ANY {
         return Found::Any;
     }
-    let active = rows.iter().filter(|row| row.ttl & STANDBY == 0);
-    let active: Vec<&Row> = active.copied().collect();
-    let rows = if active.is_empty() { rows } else { &active[..] };
+    let rank = |row: &Row| (row.is_standby(), !row.is_down());
+    let real = || rows.iter().copied().filter(|row| !row.is_placeholder());
+    let Some(best) = real().map(rank).min() else {
+        return Found::NoData;
+    };
+    let rows: Vec<&Row> = real().filter(|row| rank(row) == best).collect();
     let of_type = |rtype: Rtype| -> BTreeMap<&Rdata, u32> {
         let mut values = BTreeMap::new();
         for row in rows.iter().filter(|row| row.rdata.rtype() == rtype) {
-            let seconds = row.ttl & !STANDBY;
+            let seconds = seconds(row.ttl);
             let ttl = values.entry(&row.rdata).or_insert(seconds);
             *ttl = seconds.min(*ttl);
         }
@@ -413,12 +416,13 @@ fn row() -> impl Strategy<Value = Row> {
         alias("a.x"),
         alias("b.x"),
     ];
-    let ttl = select(&[5, 60, 5 | STANDBY][..]);
-    (select(qnames()), select(values), ttl).prop_map(|(owner, rdata, ttl)| Row {
+    let ttl = select(&[5, 60, 5 | STANDBY, 30 | STANDBY | DOWN][..]);
+    let real = (select(qnames()), select(values), ttl).prop_map(|(owner, rdata, ttl)| Row {
         owner,
         rdata,
         ttl,
-    })
+    });
+    prop_oneof![6 => real, 1 => select(qnames()).prop_map(Row::placeholder)]
 }
 
 /// The layers; the second one is not there at first.

@@ -37,6 +37,10 @@ pub(super) fn config(
         healthy_only: directive.healthy_only,
         checks_anywhere: directive.checks_anywhere,
         host_is_public: !directive.host.public.is_empty(),
+        host_is_wan: directive
+            .host
+            .public
+            .contains(&portolan_target::Target::Wan),
         reverse: directive.reverse,
         max_names: directive.max_names,
         ..docker::Config::new(layer, name, endpoint, Vec::new())
@@ -58,6 +62,7 @@ pub(super) fn follow(
         prober: Some(context.parts.prober.clone()),
         ..config
     };
+    let failing = config.failing.subscribe();
     let engine = docker::DockerTask::spawn(
         config,
         context.parts.builder.batches(),
@@ -74,7 +79,14 @@ pub(super) fn follow(
     let (complete, is_complete) = watch::channel(false);
     let first = note_first_sync(engine.ready, over, complete);
     tasks.spawn(stop.clone().run_until_cancelled_owned(first));
-    let teller = Engine::new(name, engine.reasons, engine.connected.clone(), tasks, stop);
+    let teller = Engine::new(
+        name,
+        engine.reasons,
+        failing,
+        engine.connected.clone(),
+        tasks,
+        stop,
+    );
     let load = Load {
         is_over,
         is_complete,

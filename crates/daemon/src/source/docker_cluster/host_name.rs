@@ -22,11 +22,18 @@ pub(super) async fn serve(
         return;
     }
     let (ttl, has_reverse, layer) = (directive.ttl, directive.reverse, context.layer);
+    let is_public = !directive.host.public.is_empty();
     let batch = move |addresses: &[IpAddr]| Batch {
         changes: vec![Change {
             layer,
             source: Source::Inline,
-            rows: {
+            rows: if is_public && addresses.is_empty() {
+                name.iter()
+                    .chain(&servers)
+                    .cloned()
+                    .map(Row::placeholder)
+                    .collect()
+            } else {
                 // The address of a host leads back to its name, and to no other.
                 let own = name
                     .iter()
