@@ -235,17 +235,23 @@ impl Stage for Telling<dyn Stage> {
     }
 
     fn answer(&self, request: &Request<'_>) -> Said {
-        let said = self.inner.answer(request);
+        let mut said = self.inner.answer(request);
+        // No client waits for this thread, so it signs by itself.
+        let mut tries = 0..MAX_SIGNINGS;
+        while let Said::Unsigned(job) = &said {
+            said = match tries.next().map(|_| job.run()) {
+                Some(Ok(())) => self.inner.answer(request),
+                Some(Err(error)) => Said::Failed(error.to_string()),
+                None => Said::Failed("the cache of signatures is too small".to_owned()),
+            };
+        }
         let word = match &said {
             Said::Next => Word::Passes,
-            Said::Reply(..) | Said::Late(..) | Said::Silent | Said::Failed(_) => Word::Decides,
-            // No client waits for this thread.
-            Said::Unsigned(job) => {
-                return match job.run() {
-                    Ok(()) => self.answer(request),
-                    Err(error) => Said::Failed(error.to_string()),
-                };
-            }
+            Said::Reply(..)
+            | Said::Late(..)
+            | Said::Silent
+            | Said::Failed(_)
+            | Said::Unsigned(_) => Word::Decides,
             Said::Denied(_) => Word::Denies,
             Said::Onward(onward) => Word::Leads(onward.target.clone()),
         };
@@ -260,3 +266,6 @@ fn name_of(question: &[u8]) -> Option<Name> {
     let (name, _) = question.split_last_chunk::<4>()?;
     Name::from_wire(name).ok()
 }
+
+/// How often one answer is signed, if the zone changes meanwhile or signatures are evicted.
+const MAX_SIGNINGS: usize = 8;
