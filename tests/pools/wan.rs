@@ -196,10 +196,10 @@ fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> a
 fn the_name_of_the_host_exists_before_its_public_address_is_known() -> anyhow::Result<()> {
     let engine = FakeEngine::apart()?;
     let site = Site::start(&corefile(&format!(
-        "docker-cluster {{; {}; host_ip wan; host_name me.example.org; }}",
+        "docker-cluster {{; {}; host_ip wan; }}; zone example.org",
         engine.property()
     )))?;
-    await_addresses(&site, "me", "")
+    await_addresses(&site, "ns", "")
 }
 
 #[test]
