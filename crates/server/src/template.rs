@@ -1,13 +1,7 @@
 //! The `template` directive: answers that are computed from the question.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
-use domain::base::iana;
-use domain::base::name::ToName as _;
-use domain::base::rdata::ComposeRecordData as _;
-use domain::zonefile::inplace::Entry;
-use domain::zonefile::inplace::Zonefile;
 use portolan_gotemplate::Template;
 use portolan_gotemplate::Value;
 use portolan_proto::Class;
@@ -20,6 +14,7 @@ use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
+use portolan_zone::read_record;
 use regex::Regex;
 
 use crate::Fallthrough;
@@ -124,7 +119,9 @@ impl TemplateStage {
             if let Some(gap) = rendered.gaps.first_in(&rendered.text) {
                 return Err(format!("the template uses what is not there: {gap:?}"));
             }
-            records.push(record(*section, &rendered.text, request.query.qclass)?);
+            let text = &rendered.text;
+            let record = read_record(text, *section, request.query.qclass);
+            records.push(record.map_err(|fault| format!("{fault} in the record {text:?}"))?);
         }
         Ok(records)
     }
@@ -195,71 +192,6 @@ fn as_typed(query: &Query<'_>) -> String {
             .collect();
     }
     text
-}
-
-/// The first record of a text, as a zone file has it. `class` is that of a record
-/// without one; a name without a final dot is below the root.
-fn record(section: Section, text: &str, class: Class) -> Result<ReplyRecord, String> {
-    let wrong = |why: &dyn std::fmt::Display| format!("{why} in the record {text:?}");
-    let mut file = Zonefile::from(with_plain_ttl(text).as_str()).allow_invalid();
-    file.set_origin(domain::base::Name::root_bytes());
-    file.set_default_class(iana::Class::from_int(class.0));
-    let entry = file.next_entry().map_err(|error| wrong(&error))?;
-    let Some(Entry::Record(record)) = entry else {
-        return Err(wrong(&"there is nothing"));
-    };
-    let owner = record.owner().to_vec();
-    let owner = Name::from_wire(owner.as_slice()).map_err(|error| wrong(&error))?;
-    let mut rdata = Vec::new();
-    let composed = record.data().compose_rdata(&mut rdata);
-    composed.map_err(|_| wrong(&"too much"))?;
-    Ok(ReplyRecord {
-        section,
-        owner,
-        rtype: Rtype(record.rtype().to_int()),
-        class: Class(record.class().to_int()),
-        ttl: record.ttl().as_secs(),
-        rdata,
-    })
-}
-
-/// The text with a TTL such as `1h30m` in seconds, and an end of line.
-fn with_plain_ttl(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len() + 8);
-    for (place, word) in text.split_inclusive(char::is_whitespace).enumerate() {
-        let trimmed = word.trim_end();
-        match seconds(trimmed).filter(|_| (1..=3).contains(&place)) {
-            Some(seconds) => {
-                let space = word.get(trimmed.len()..).unwrap_or_default();
-                let _ = write!(plain, "{seconds}{space}");
-            }
-            None => plain.push_str(word),
-        }
-    }
-    plain.push('\n');
-    plain
-}
-
-/// The seconds of a TTL with units.
-fn seconds(word: &str) -> Option<u32> {
-    let mut total = 0_u32;
-    let mut number = None::<u32>;
-    for c in word.chars() {
-        if let Some(digit) = c.to_digit(10) {
-            number = Some(number.unwrap_or(0).checked_mul(10)?.checked_add(digit)?);
-            continue;
-        }
-        let unit = match c.to_ascii_lowercase() {
-            's' => 1,
-            'm' => 60,
-            'h' => 3_600,
-            'd' => 86_400,
-            'w' => 604_800,
-            _ => return None,
-        };
-        total = total.checked_add(number.take()?.checked_mul(unit)?)?;
-    }
-    (number.is_none() && total > 0).then_some(total)
 }
 
 #[cfg(test)]

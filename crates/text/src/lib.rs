@@ -7,12 +7,14 @@
 
 #![forbid(unsafe_code)]
 
+mod base64;
 mod decode;
 mod odd;
 mod pattern;
 mod selector;
 mod words;
 
+pub use self::base64::base64;
 pub use decode::decode;
 pub use odd::oddity;
 pub use pattern::Part;

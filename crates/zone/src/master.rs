@@ -8,8 +8,10 @@ mod data;
 mod entry;
 mod fault;
 mod generate;
+mod mnemonic;
 mod name;
 mod service;
+pub(crate) mod single;
 mod special;
 pub(crate) mod time;
 
@@ -28,6 +30,7 @@ pub use fault::Fault;
 pub use fault::Mistake;
 pub(crate) use fault::Place;
 pub use fault::Warning;
+use mnemonic::class_of;
 
 use crate::fields;
 
@@ -307,7 +310,7 @@ impl Reader<'_, '_> {
             return Err((start, Fault::TooManyRecords(MAX_RECORDS)));
         }
         let (ttl, token, rest) = self.head(start, tokens, scope)?;
-        let rtype = data::rtype_of(token.ascii());
+        let rtype = mnemonic::rtype_of(token.ascii());
         let rtype = rtype.ok_or_else(|| (token.place, Fault::UnknownType(token.shown())))?;
         if is_meta(rtype) {
             return Err((token.place, Fault::NoData(rtype)));
@@ -348,7 +351,7 @@ impl Reader<'_, '_> {
             if ttl.is_none() && time::seconds(token.ascii()).is_some() {
                 ttl = Some(self.ttl(token, scope)?);
             } else if class.is_none()
-                && let Some(found) = class_of(token)
+                && let Some(found) = class_of(token.ascii())
             {
                 if found != Class::IN {
                     return Err((token.place, Fault::OtherClass));
@@ -425,7 +428,7 @@ impl Reader<'_, '_> {
         if range.count() > MAX_RECORDS - self.count {
             return Err((at, Fault::TooManyRecords(MAX_RECORDS)));
         }
-        let is_head = |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t).is_some();
+        let is_head = |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
         // As BIND has it, one text in quotes is all the data, however many values it has.
         let is_one = rest.len() == rest.iter().take_while(is_head).count() + 2;
         let mut line = Vec::new();
@@ -461,12 +464,6 @@ fn absolute(token: &Token<'_>, scope: &Scope) -> Result<Vec<u8>, Wrong> {
     let read = name::read_name(token, &scope.origin, &mut wire);
     read.map_err(|fault| (token.place, fault))?;
     Ok(wire)
-}
-
-/// The class that a word stands for.
-fn class_of(token: &Token<'_>) -> Option<Class> {
-    let class = token.ascii().parse().ok()?;
-    (!matches!(class, Class::ANY | Class::NONE)).then_some(class)
 }
 
 /// Whether a type exists in messages only (RFC 6895 §3.1).

@@ -6,8 +6,10 @@ use std::io::Write;
 use portolan_proto::Rtype;
 
 use crate::Zone;
-use crate::fields;
-use crate::fields::Field;
+use crate::value::exact_word;
+use crate::value::generic;
+use crate::value::name;
+use crate::value::words;
 
 impl Zone {
     /// Writes all records, the SOA first, one a line: absolute names, TTL, class, type and
@@ -33,81 +35,11 @@ impl Zone {
 
 /// Type and data of a record.
 fn data(rtype: Rtype, rdata: &[u8]) -> String {
-    let mut text = rtype.to_string();
-    for (field, part) in fields::parts(rtype, rdata) {
-        let Some(word) = word(field, part) else {
-            return octets(rtype, rdata);
-        };
-        text.push(' ');
-        text.push_str(&word);
-    }
     // A type that only newer readers know, and one without data, are octets for all.
-    match rtype.mnemonic() {
-        Some(_) if !rdata.is_empty() => text,
-        _ => octets(rtype, rdata),
+    match words(rtype, rdata, exact_word).filter(|_| rtype.mnemonic().is_some()) {
+        Some(words) => format!("{rtype} {words}"),
+        None => format!("TYPE{} {}", rtype.0, generic(rdata)),
     }
-}
-
-/// The text of a part; `None` if it is to be octets.
-fn word(field: Field, part: &[u8]) -> Option<String> {
-    Some(match field {
-        Field::Byte | Field::Short | Field::Long | Field::Time => {
-            let number = part
-                .iter()
-                .fold(0_u64, |number, octet| number << 8 | u64::from(*octet));
-            number.to_string()
-        }
-        Field::Name => name(part),
-        Field::Text | Field::Texts => strings(part)?,
-        Field::V4 => std::net::Ipv4Addr::from(<[u8; 4]>::try_from(part).ok()?).to_string(),
-        Field::V6 => std::net::Ipv6Addr::from(<[u8; 16]>::try_from(part).ok()?).to_string(),
-        _ => return None,
-    })
-}
-
-/// An absolute name in wire form, in its own case.
-fn name(wire: &[u8]) -> String {
-    let (mut text, mut rest) = (String::new(), wire);
-    while let Some((length @ 1.., tail)) = rest.split_first() {
-        let (label, after) = tail.split_at(usize::from(*length).min(tail.len()));
-        for octet in label {
-            match octet {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'*' => {
-                    text.push(char::from(*octet));
-                }
-                _ => text.push_str(&format!("\\{octet:03}")),
-            }
-        }
-        text.push('.');
-        rest = after;
-    }
-    if text.is_empty() {
-        ".".to_owned()
-    } else {
-        text
-    }
-}
-
-/// Character strings, each in quotes.
-fn strings(octets: &[u8]) -> Option<String> {
-    let (mut texts, mut rest) = (Vec::new(), octets);
-    while let Some((length, tail)) = rest.split_first() {
-        let (string, after) = tail.split_at_checked(usize::from(*length))?;
-        let escaped = string.iter().map(|octet| match octet {
-            b'"' | b'\\' => format!("\\{}", char::from(*octet)),
-            b' '..=b'~' => char::from(*octet).to_string(),
-            _ => format!("\\{octet:03}"),
-        });
-        texts.push(format!("\"{}\"", escaped.collect::<String>()));
-        rest = after;
-    }
-    Some(texts.join(" "))
-}
-
-/// Type and data in octets.
-fn octets(rtype: Rtype, rdata: &[u8]) -> String {
-    let digits: String = rdata.iter().map(|octet| format!("{octet:02x}")).collect();
-    format!("TYPE{} \\# {} {digits}", rtype.0, rdata.len())
 }
 
 #[cfg(test)]

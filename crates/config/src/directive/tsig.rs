@@ -4,7 +4,6 @@ pub(crate) mod key_file;
 
 use std::collections::BTreeMap;
 
-use domain::utils::base64;
 use portolan_proto::Name;
 use portolan_proto::Opcode;
 use portolan_proto::Rtype;
@@ -171,8 +170,7 @@ pub(crate) fn name_of(text: &str) -> Option<Name> {
 
 /// A secret in base 64; an empty one is none.
 pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
-    let octets: Vec<u8> = base64::decode(text).ok()?;
-    (!octets.is_empty()).then_some(octets)
+    portolan_text::base64(text).filter(|octets| !octets.is_empty())
 }
 
 /// Reads words that each name something, or `all`, or `none`.

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::io::Read as _;
 
-use domain::utils::base64;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use flate2::read::GzDecoder;
 use ring::aead::AES_256_GCM;
 use ring::aead::Aad;
@@ -37,7 +38,7 @@ impl Seal {
             let text = std::str::from_utf8(text).ok()?;
             // external-dns takes the alphabet of URLs as well.
             let text = text.trim().replace('-', "+").replace('_', "/");
-            base64::decode::<Vec<u8>>(&text).ok()
+            BASE64_STANDARD.decode(&text).ok()
         };
         let octets = match text.len() {
             32 => text.to_vec(),
@@ -49,7 +50,7 @@ impl Seal {
 
     /// The text of a mark that is encrypted with the key; none if it is not.
     pub(crate) fn open(&self, text: &str) -> Option<String> {
-        let mut octets: Vec<u8> = base64::decode(text.trim_matches('"')).ok()?;
+        let mut octets = BASE64_STANDARD.decode(text.trim_matches('"')).ok()?;
         let (nonce, sealed) = octets.split_at_mut_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
         let zipped = self.0.open_in_place(nonce, Aad::empty(), sealed).ok()?;

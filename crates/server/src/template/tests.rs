@@ -105,6 +105,17 @@ fn a_record_is_made_of_the_question() {
 }
 
 #[test]
+fn a_template_has_the_types_of_a_zone_file() {
+    for (data, expected) in [
+        ("LOC 52 22 23 N 4 53 32 E 10m", Rtype::LOC),
+        ("URI 10 1 \"https://example.org/\"", Rtype::URI),
+    ] {
+        let found = record_of(&template(&[], &[&format!("x.test. {data}")]), "x.test");
+        assert_eq!(found.map(|(_, _, rtype, _)| rtype), Ok(expected));
+    }
+}
+
+#[test]
 fn what_is_no_record_is_a_failure_with_its_text() {
     for text in [
         "{{ .Name }} 60 IN A not-an-address",
@@ -149,12 +160,14 @@ fn a_ttl_may_have_units() {
     for (word, expected) in [
         ("1h", Some(3_600)),
         ("1W2d3h4M5s", Some(788_645)),
-        ("60", None),
+        ("60", Some(60)),
         ("A", None),
         ("h", None),
         ("1h5", None),
         ("99999999w", None),
     ] {
-        assert_eq!(seconds(word), expected, "{word}");
+        let text = format!("x.test. {word} IN A 192.0.2.1");
+        let found = record_of(&template(&[], &[&text]), "x.test");
+        assert_eq!(found.ok().map(|(_, ttl, ..)| ttl), expected, "{word}");
     }
 }

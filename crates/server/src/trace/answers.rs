@@ -1,8 +1,9 @@
 //! The records of a response, as a zone file has them.
 
-use domain::base::Message;
-use domain::rdata::AllRecordData;
+use portolan_proto::Reply;
 use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_zone::value_text;
 
 use super::Ending;
 use super::Trace;
@@ -29,18 +30,13 @@ impl Trace {
         let Ending::Response(message) = &self.ending else {
             return Vec::new();
         };
-        let Ok(message) = Message::from_octets(message.wire()) else {
-            return Vec::new();
-        };
-        let Ok(section) = message.answer() else {
-            return Vec::new();
-        };
-        let records = section.limit_to::<AllRecordData<_, _>>();
-        let records = records.filter_map(Result::ok).map(|record| AnswerRecord {
-            owner: format!("{}.", record.owner()).replace("..", "."),
-            ttl: record.ttl().as_secs(),
-            rtype: Rtype(record.rtype().to_int()),
-            value: record.data().to_string(),
+        let records = Reply::of(message).records.into_iter();
+        let records = records.filter(|record| record.section == Section::Answer);
+        let records = records.map(|record| AnswerRecord {
+            owner: record.owner.to_string(),
+            ttl: record.ttl,
+            rtype: record.rtype,
+            value: value_text(record.rtype, &record.rdata),
         });
         records.collect()
     }

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use domain::utils::base64;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_text::base64;
 use ring::rand::SystemRandom;
 use ring::rsa;
 use ring::signature;
@@ -185,7 +185,7 @@ impl Private {
     /// The octets that a line has in base 64.
     fn octets(&self, name: &str) -> Result<Vec<u8>, Mistake> {
         let field = self.field(name);
-        let octets = field.and_then(|(value, _)| base64::decode(value).ok());
+        let octets = field.and_then(|(value, _)| base64(value));
         octets.ok_or_else(|| {
             let message = format!("expected a line '{name}: BASE64', as dnssec-keygen writes it");
             mistake(&self.name, field.map(|(_, place)| place), &message)

@@ -3,14 +3,17 @@
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
-use domain::base::iana;
-use domain::utils::base32;
-use domain::utils::base64;
+use data_encoding::BASE32HEX_NOPAD;
+use data_encoding::HEXLOWER_PERMISSIVE;
 use portolan_proto::Rtype;
+use portolan_text::base64;
 
 use super::Fault;
 use super::Place;
 use super::entry::Token;
+use super::mnemonic::algorithm;
+use super::mnemonic::certificate;
+use super::mnemonic::rtype_of;
 use super::name::read_name;
 use super::name::unescape;
 use super::service;
@@ -140,8 +143,7 @@ impl<'e, 't> Data<'e, 't> {
             Field::Hex => self.hex("hexadecimal digits")?,
             Field::Base64 => {
                 let text = self.joined("base 64")?;
-                let octets = base64::decode::<Vec<u8>>(&text);
-                let octets = octets.map_err(|_| Fault::Expected("base 64", shown(&text)))?;
+                let octets = base64(&text).ok_or_else(|| Fault::Expected("base 64", shown(&text)))?;
                 self.out.extend_from_slice(&octets);
             }
             Field::Salt => {
@@ -153,7 +155,7 @@ impl<'e, 't> Data<'e, 't> {
             }
             Field::Hash => {
                 let hash = self.word("a hash in base 32", |text| {
-                    base32::decode_hex::<Vec<u8>>(text).ok()
+                    BASE32HEX_NOPAD.decode(&text.as_bytes().to_ascii_uppercase()).ok()
                 })?;
                 self.with_length(&hash)?;
             }
@@ -308,28 +310,9 @@ fn write_types(mut types: Vec<Rtype>, out: &mut Vec<u8>) {
     }
 }
 
-/// The type that a mnemonic stands for, or `TYPE` and a number.
-pub(crate) fn rtype_of(text: &str) -> Option<Rtype> {
-    if let Ok(rtype) = text.parse() {
-        return Some(rtype);
-    }
-    if text.eq_ignore_ascii_case("NSAP-PTR") {
-        return Some(Rtype(23));
-    }
-    let rtype = text.parse::<iana::Rtype>().ok()?;
-    Some(Rtype(rtype.to_int()))
-}
-
 /// The octets of hexadecimal digits.
 pub(crate) fn hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text
-        .chars()
-        .map(|c| c.to_digit(16))
-        .map(|digit| u8::try_from(digit?).ok());
-    let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-    let (pairs, rest) = digits.as_chunks();
-    rest.is_empty()
-        .then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
+    HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }
 
 /// The octets of groups of hexadecimal digits that are equally long, as many as
@@ -350,56 +333,3 @@ fn shown(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
-/// The number of an algorithm of DNSSEC.
-fn algorithm(text: &str) -> Option<u8> {
-    let known = ALGORITHMS
-        .iter()
-        .find(|(name, _)| text.eq_ignore_ascii_case(name));
-    known
-        .map(|(_, number)| *number)
-        .or_else(|| time::number(text))
-}
-
-/// The number of a type of certificates.
-fn certificate(text: &str) -> Option<u16> {
-    let known = CERTIFICATES
-        .iter()
-        .find(|(name, _)| text.eq_ignore_ascii_case(name));
-    known
-        .map(|(_, number)| *number)
-        .or_else(|| time::number(text))
-}
-
-/// Mnemonics of algorithms (RFC 4034 appendix A.1 and its successors).
-const ALGORITHMS: [(&str, u8); 16] = [
-    ("RSAMD5", 1),
-    ("DH", 2),
-    ("DSA", 3),
-    ("RSASHA1", 5),
-    ("NSEC3DSA", 6),
-    ("DSA-NSEC3-SHA1", 6),
-    ("NSEC3RSASHA1", 7),
-    ("RSASHA1-NSEC3-SHA1", 7),
-    ("RSASHA256", 8),
-    ("RSASHA512", 10),
-    ("ECDSAP256SHA256", 13),
-    ("ECDSAP384SHA384", 14),
-    ("ED25519", 15),
-    ("ED448", 16),
-    ("PRIVATEDNS", 253),
-    ("PRIVATEOID", 254),
-];
-
-/// Mnemonics of types of certificates (RFC 4398 §2.1).
-const CERTIFICATES: [(&str, u16); 10] = [
-    ("PKIX", 1),
-    ("SPKI", 2),
-    ("PGP", 3),
-    ("IPKIX", 4),
-    ("ISPKI", 5),
-    ("IPGP", 6),
-    ("ACPKIX", 7),
-    ("IACPKIX", 8),
-    ("URI", 253),
-    ("OID", 254),
-];

@@ -4,13 +4,22 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
-use domain::utils::base64;
+use portolan_text::base64;
 
 use super::Fault;
 use super::data::Data;
 use super::name::Octet;
 use super::name::unescape;
 use super::time;
+use crate::parameters::ALPN;
+use crate::parameters::ECH;
+use crate::parameters::GROUPS;
+use crate::parameters::IPV4HINT;
+use crate::parameters::IPV6HINT;
+use crate::parameters::MANDATORY;
+use crate::parameters::NO_DEFAULT_ALPN;
+use crate::parameters::PORT;
+use crate::parameters::key_of;
 
 /// Reads the parameters up to the end of the record and appends them in the order
 /// of their keys (RFC 9460 §2.2).
@@ -78,7 +87,7 @@ fn read_value(key: u16, is_numbered: bool, value: &[u8]) -> Option<Vec<u8>> {
         PORT => Some(time::number::<u16>(text.as_deref()?)?.to_be_bytes().into()),
         IPV4HINT => list(&|item| Some(item.parse::<Ipv4Addr>().ok()?.octets().into())),
         IPV6HINT => list(&|item| Some(item.parse::<Ipv6Addr>().ok()?.octets().into())),
-        ECH => base64::decode(text.as_deref()?).ok(),
+        ECH => base64(text.as_deref()?),
         GROUPS => list(&|item| Some(time::number::<u16>(item)?.to_be_bytes().into())),
         _ => Some(plain()),
     }
@@ -104,42 +113,3 @@ fn protocols(list: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// The number of a key: a known one, or `key` and the number.
-fn key_of(text: &str) -> Option<u16> {
-    let known = KEYS.iter().find(|(name, _)| *name == text);
-    known
-        .map(|(_, key)| *key)
-        .or_else(|| time::number(text.strip_prefix("key")?))
-}
-
-/// Keys that a client must understand.
-const MANDATORY: u16 = 0;
-/// Protocols of the application.
-const ALPN: u16 = 1;
-/// The protocol that every client speaks is not there.
-const NO_DEFAULT_ALPN: u16 = 2;
-/// Port.
-const PORT: u16 = 3;
-/// IPv4 addresses.
-const IPV4HINT: u16 = 4;
-/// How to encrypt the client's first message.
-const ECH: u16 = 5;
-/// IPv6 addresses.
-const IPV6HINT: u16 = 6;
-
-/// Groups of keys that TLS may agree on.
-const GROUPS: u16 = 9;
-
-/// Names of the keys (IANA, Service Parameter Keys).
-const KEYS: [(&str, u16); 10] = [
-    ("mandatory", MANDATORY),
-    ("alpn", ALPN),
-    ("no-default-alpn", NO_DEFAULT_ALPN),
-    ("port", PORT),
-    ("ipv4hint", IPV4HINT),
-    ("ech", ECH),
-    ("ipv6hint", IPV6HINT),
-    ("dohpath", 7),
-    ("ohttp", 8),
-    ("tls-supported-groups", GROUPS),
-];

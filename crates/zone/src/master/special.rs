@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
-use domain::utils::base64;
 use portolan_proto::Rtype;
+use portolan_text::base64;
 
 use super::Fault;
 use super::data::Data;
@@ -164,9 +164,8 @@ fn ipsec_key(data: &mut Data<'_, '_>) -> Result<(), Fault> {
     data.out.extend_from_slice(&[precedence, kind, algorithm]);
     gateway(kind, data)?;
     let key = data.joined("")?;
-    let octets = base64::decode::<Vec<u8>>(&key);
-    data.out
-        .extend(octets.map_err(|_| Fault::Expected("base 64", key))?);
+    let octets = base64(&key).ok_or(Fault::Expected("base 64", key))?;
+    data.out.extend(octets);
     Ok(())
 }
 
@@ -209,7 +208,7 @@ fn gateway(kind: u8, data: &mut Data<'_, '_>) -> Result<(), Fault> {
 fn host_identity(data: &mut Data<'_, '_>) -> Result<(), Fault> {
     let algorithm: u8 = data.number("the number of an algorithm")?;
     let tag = data.word("hexadecimal digits", hex)?;
-    let key: Vec<u8> = data.word("base 64", |text| base64::decode(text).ok())?;
+    let key = data.word("base 64", base64)?;
     let tag_length = u8::try_from(tag.len()).map_err(|_| Fault::TooMuchData)?;
     let key_length = u16::try_from(key.len()).map_err(|_| Fault::TooMuchData)?;
     data.out.extend_from_slice(&[tag_length, algorithm]);

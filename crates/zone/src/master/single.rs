@@ -1,0 +1,54 @@
+//! One record that stands in no zone, as `template` makes them.
+
+use portolan_proto::Class;
+use portolan_proto::Name;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Section;
+
+use super::data::Data;
+use super::entry::Entries;
+use super::entry::Entry;
+use super::fault::Fault;
+use super::mnemonic::rtype_of;
+use super::name::read_name;
+use super::time;
+
+/// Reads the first record of a text. `class` is that of a record without one, and a name without
+/// a final dot is below the root.
+///
+/// # Errors
+///
+/// The text does not begin with a record.
+pub fn read_record(text: &str, section: Section, class: Class) -> Result<ReplyRecord, Fault> {
+    let mut entry = Entry::default();
+    let read = Entries::new(text.as_bytes()).next(&mut entry);
+    read.map_err(|(_, fault)| fault)?;
+    let mut tokens = entry.tokens.iter();
+    let mut owner = Vec::new();
+    read_name(tokens.next().ok_or(Fault::Missing("a record"))?, ROOT, &mut owner)?;
+    let (mut ttl, mut written_class) = (None, None);
+    let token = loop {
+        let token = tokens.next().ok_or(Fault::NoType)?;
+        match (time::seconds(token.ascii()), token.ascii().parse()) {
+            (Some(seconds), _) if ttl.is_none() => ttl = Some(seconds),
+            (_, Ok(class)) if written_class.is_none() => written_class = Some(class),
+            _ => break token,
+        }
+    };
+    let rtype = rtype_of(token.ascii()).ok_or_else(|| Fault::UnknownType(token.shown()))?;
+    let rdata = Data::read(rtype, tokens.as_slice(), ROOT, token.place);
+    Ok(ReplyRecord {
+        section,
+        owner: Name::from_wire(&owner).map_err(|_| Fault::BadName("it is too long"))?,
+        rtype,
+        class: written_class.unwrap_or(class),
+        ttl: ttl.unwrap_or(DEFAULT_TTL),
+        rdata: rdata.map_err(|(_, fault)| fault)?,
+    })
+}
+
+/// The root in wire form.
+const ROOT: &[u8] = &[0];
+
+/// The TTL of a record without one, as in CoreDNS.
+const DEFAULT_TTL: u32 = 3_600;
