@@ -121,6 +121,30 @@ fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("web", "example.org");
+    let lines = "file db example.org\nhosts lines {\nfallthrough\n}";
+    let zone = format!("{ZONE}@ MX 10 mail\n@ CAA 0 issue \"ca.example.net\"\n");
+    let files = [("db", &*zone), ("lines", "192.0.2.99 mail.example.org\n")];
+    let site = engine.serve(lines, &files)?;
+    for (query, field, expected) in [
+        ("limit=1&q=example.org", "/type", &["A", "NS", "SOA", "MX", "CAA"][..]),
+        ("type=MX", "/value", &["10 mail.example.org."]),
+        ("q=CA.example.net", "/value", &["0 issue \"ca.example.net\""]),
+        ("q=mail&type=A", "/owner/kind", &["hosts", "zone"]),
+        ("q=mail&type=A", "/state", &["served", "hidden"]),
+        ("state=hidden", "/value", &["192.0.2.2"]),
+        ("q=the+zone&type=CNAME", "/name", &["www.example.org."]),
+        ("type=NS&after=example.org", "/name", &["sub.example.org."]),
+        ("host=elsewhere", "/name", &[]),
+    ] {
+        await_rows(&site, query, field, expected)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()> {
     let engine = Engine::start()?;
     engine.run("web", "app.example.org,both.example.net");

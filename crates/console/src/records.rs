@@ -64,7 +64,8 @@ impl<'f> Records<'f> {
         }
     }
 
-    /// Shows the page a name in wire form that has `count` wanted rows, which `rows` makes.
+    /// Shows the page a name in wire form that has `count` wanted rows, which `rows` makes. A name
+    /// may come again with further rows.
     pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<Row>) {
         if count == 0 {
             return;
@@ -76,14 +77,15 @@ impl<'f> Records<'f> {
             return;
         }
         let is_full = self.page.len() >= self.filter.limit;
-        self.has_more |= is_full;
         let last = self.page.last_key_value();
         if is_full && last.is_none_or(|(last, _)| self.key > *last) {
+            self.has_more = true;
             return;
         }
-        self.page.insert(self.key.clone(), rows());
+        self.page.entry(self.key.clone()).or_default().extend(rows());
         if self.page.len() > self.filter.limit {
             self.page.pop_last();
+            self.has_more = true;
         }
     }
 

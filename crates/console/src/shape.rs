@@ -109,9 +109,9 @@ pub struct Row {
 /// Who says something.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
-    /// `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes` or `config`.
+    /// `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone` or `config`.
     pub kind: String,
-    /// Name of the container, the service, the pool or the object.
+    /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Beginning of its id.

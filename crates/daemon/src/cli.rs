@@ -114,7 +114,7 @@ pub(crate) enum Command {
     },
     /// Explain the answer for a name: exit code 5 if the client gets no records
     Explain(ExplainArgs),
-    /// List the records of all sources but zone files, with their owners: exit code 5 if there are none
+    /// List the records of all sources and zones, with their owners: exit code 5 if there are none
     Records(RecordsArgs),
     /// List the upstreams, with their state: exit code 4 if one is down
     Upstreams {

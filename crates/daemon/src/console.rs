@@ -28,6 +28,7 @@ mod steps;
 mod traffic;
 mod upstreams;
 mod witnesses;
+mod zone_records;
 mod zones;
 
 use std::sync::Arc;

@@ -80,7 +80,7 @@ pub(crate) fn records(options: &Options, args: &RecordsArgs) -> ExitCode {
         }
         show(&args.asker, &body, show_records(&list));
         if list.items.is_empty() && !args.asker.json {
-            complain("No records. Those of zone files are not listed: use portolan explain NAME.");
+            complain("No records. portolan explain NAME tells why a name has none.");
         }
         Ok(if list.items.is_empty() { NO_RECORDS } else { 0 })
     }))

@@ -24,6 +24,8 @@ pub(crate) struct ZoneAtWork {
     pub(crate) plugin: &'static str,
     /// Its records with the names of other directives, or why there are none.
     pub(crate) content: Result<Arc<Zone>, Absence>,
+    /// Its records as its directive has them.
+    pub(crate) own: Option<Arc<Zone>>,
     /// Why its file is not taken as it is now.
     pub(crate) mistake: Option<String>,
 }
@@ -55,11 +57,13 @@ impl ZonesAtWork {
             Some(absence) => Err(absence),
             None => Ok(Arc::clone(served.zone(apex)?)),
         };
+        let given = given.borrow();
         Some(ZoneAtWork {
             apex: apex.clone(),
             plugin,
             content,
-            mistake: given.borrow().mistake(apex).map(str::to_owned),
+            own: given.zone(apex).cloned(),
+            mistake: given.mistake(apex).map(str::to_owned),
         })
     }
 }

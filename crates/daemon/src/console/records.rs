@@ -10,6 +10,7 @@ use portolan_telemetry::admin::{Request, Response};
 use super::owner::owner;
 use super::routes::json;
 use super::search::Search;
+use super::zone_records::ZoneRecords;
 use super::{Console, hidden, parameters};
 use crate::at_work::Layout;
 
@@ -42,8 +43,9 @@ impl Console {
             since.unwrap_or_default().as_millis()
         };
         let started = seconds(Some(self.0.started));
-        let loaded = seconds(self.0.at_work.load().loaded);
-        format!("{started:x}-{loaded:x}-{revision:x}")
+        let layout = self.0.at_work.load();
+        let (loaded, zones) = (seconds(layout.loaded), ZoneRecords::of(&layout).digest());
+        format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
     /// The records that are wanted.
@@ -62,7 +64,7 @@ impl Console {
     }
 }
 
-/// The records of a survey that a filter takes.
+/// The records of a survey and of the zones that a filter takes.
 fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<Row> {
     let (mut records, mut search) = (Records::new(filter), Search::new(filter, survey, host));
     let mut taken = Vec::new();
@@ -90,6 +92,7 @@ fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<R
             wanted.collect()
         });
     });
+    ZoneRecords::of(layout).offer(&mut records, filter, host);
     records.finish()
 }
 

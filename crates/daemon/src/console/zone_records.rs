@@ -1,0 +1,125 @@
+//! The records that zones have of their own, for the list of all records.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+
+use portolan_console::{Filter, Owner, Records, Row};
+use portolan_proto::{Name, RrsetRef, Rtype};
+use portolan_table::is_reverse;
+use portolan_zone::{Zone, value_text};
+
+use crate::at_work::Layout;
+
+/// The zones of all blocks at one time. One that several blocks have is there once.
+pub(super) struct ZoneRecords(Vec<Listed>);
+
+/// A zone that is there.
+struct Listed {
+    /// The directive that it is of.
+    plugin: &'static str,
+    /// What that directive has.
+    own: Arc<Zone>,
+    /// What queries see.
+    served: Arc<Zone>,
+}
+
+// === impl ZoneRecords ===
+
+impl ZoneRecords {
+    /// The zones as they are now.
+    pub(super) fn of(layout: &Layout) -> Self {
+        let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
+        let listed = zones.filter_map(|zone| {
+            Some(Listed {
+                plugin: zone.plugin,
+                own: zone.own?,
+                served: zone.content.ok()?,
+            })
+        });
+        let mut listed: Vec<Listed> = listed.collect();
+        listed.sort_by_cached_key(Listed::identity);
+        listed.dedup_by_key(|zone| zone.identity());
+        Self(listed)
+    }
+
+    /// A number that changes with any of the records.
+    pub(super) fn digest(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for zone in &self.0 {
+            (zone.identity(), zone.served.soa().serial).hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
+    /// Shows a page the records that a filter takes, on a host of that name.
+    pub(super) fn offer(&self, page: &mut Records<'_>, filter: &Filter, host: &str) {
+        let is_other = |wanted: &String| !wanted.eq_ignore_ascii_case(host);
+        if filter.host.as_ref().is_some_and(is_other) {
+            return;
+        }
+        for zone in &self.0 {
+            zone.offer(page, filter, host);
+        }
+    }
+}
+
+// === impl Listed ===
+
+impl Listed {
+    /// What is equal for equal zones.
+    fn identity(&self) -> (Name, u64) {
+        (self.own.apex().clone(), self.own.digest())
+    }
+
+    /// Shows a page the records that a filter takes.
+    fn offer(&self, page: &mut Records<'_>, filter: &Filter, host: &str) {
+        let owner = Owner {
+            kind: "zone".to_owned(),
+            name: Some(super::plain(self.own.apex())),
+            host: host.to_owned(),
+            here: true,
+            ..Owner::default()
+        };
+        let text = filter.text.as_deref();
+        let text = text.filter(|text| !owner.phrase().to_lowercase().contains(text));
+        for (name, set) in self.own.rrsets() {
+            let rtype = set.rtype();
+            if filter.is_forward_only && is_reverse(name.as_wire())
+                || filter.rtype.as_ref().is_some_and(|it| *it != rtype.to_string())
+            {
+                continue;
+            }
+            let (set, is_hidden) = self.standing(&name, set);
+            let state = if is_hidden { "hidden" } else { "served" };
+            if filter.state.as_ref().is_some_and(|wanted| wanted != state) {
+                continue;
+            }
+            let text = text.filter(|text| !name.to_string().contains(text));
+            let has_text = |rdata: &&[u8]| {
+                text.is_none_or(|text| value_text(rtype, rdata).to_lowercase().contains(text))
+            };
+            let taken = || set.rdata().filter(has_text);
+            let row = |rdata| Row {
+                name: name.to_string(),
+                rtype: rtype.to_string(),
+                value: value_text(rtype, rdata),
+                ttl: set.ttl(),
+                stage: self.plugin.to_owned(),
+                state: state.to_owned(),
+                reason: is_hidden.then(|| "earlier_stage".to_owned()),
+                owner: owner.clone(),
+            };
+            page.offer(name.as_wire(), taken().count(), || taken().map(row).collect());
+        }
+    }
+
+    /// One of its own RRsets as it is listed, and whether an earlier stage has taken its place.
+    fn standing<'z>(&'z self, name: &Name, set: RrsetRef<'z>) -> (RrsetRef<'z>, bool) {
+        match self.served.rrset(name, set.rtype()) {
+            // The serial is that of the version.
+            Some(served) if set.rtype() == Rtype::SOA => (served, false),
+            Some(served) => (set, !served.rdata().eq(set.rdata())),
+            None => (set, true),
+        }
+    }
+}
