@@ -301,16 +301,16 @@ fn log(entry: &mut Entry, config: &Config) {
     }
     let mut has_mistake = false;
     for omission in &entry.outcome.omissions {
-        let (object, reason, why, hint) = (
+        let (object, reason, cause, hint) = (
             entry.key(),
             omission.reason.label(),
             &*omission.why,
             omission.remedy,
         );
         if omission.reason.is_mistake() && !entry.is_reported {
-            warn!(plugin = PLUGIN, %object, reason, why, "part of an object left out");
+            warn!(plugin = PLUGIN, %object, reason, cause, "part of an object left out");
         } else {
-            debug!(plugin = PLUGIN, %object, reason, why, hint, "part of an object left out");
+            debug!(plugin = PLUGIN, %object, reason, cause, hint, "part of an object left out");
         }
         has_mistake |= omission.reason.is_mistake();
     }

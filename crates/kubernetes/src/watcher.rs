@@ -277,7 +277,7 @@ impl Watcher {
             warn!(
                 plugin = PLUGIN,
                 kind = self.kind.name(),
-                most = MAX_OBJECTS,
+                limit = MAX_OBJECTS,
                 "too many objects of a kind"
             );
         }
