@@ -1,0 +1,148 @@
+//! The instructions that a query takes in user space, as callgrind counts them. They do not depend
+//! on what else the machine does. `--binary PATH,...` compares these programs with the first.
+//!
+//! A server runs twice, with few queries and with many: the difference leaves its start out.
+
+#![expect(clippy::print_stdout, reason = "figures are for people")]
+
+use std::net::SocketAddr;
+use std::net::UdpSocket;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Query;
+use portolan_testkit::process::Launch;
+use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::Process;
+use portolan_testkit::process::Signal;
+use portolan_testkit::process::free_port;
+use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::upstream::Reply;
+
+/// What is asked.
+struct Load {
+    /// What the table calls it.
+    title: &'static str,
+    /// The zone of the names: the server has those of `local.example`.
+    zone: &'static str,
+    /// Whether no name is asked twice.
+    is_new: bool,
+    /// Queries that arrive together.
+    together: usize,
+}
+
+/// What is measured.
+const LOADS: [Load; 4] = [
+    Load {
+        title: "a local name, alone",
+        zone: "local.example",
+        is_new: false,
+        together: 1,
+    },
+    Load {
+        title: "a local name, 32 together",
+        zone: "local.example",
+        is_new: false,
+        together: 32,
+    },
+    Load {
+        title: "a cache hit",
+        zone: "example.net",
+        is_new: false,
+        together: 1,
+    },
+    Load {
+        title: "a cache miss",
+        zone: "example.net",
+        is_new: true,
+        together: 1,
+    },
+];
+
+/// Names that are asked again and again.
+const NAMES: usize = 1_024;
+
+/// Queries of the short run and of the long one.
+const RUNS: [usize; 2] = [NAMES, 9 * NAMES];
+
+fn main() -> anyhow::Result<()> {
+    let given = std::env::args().skip_while(|it| it != "--binary").nth(1);
+    let given = given.unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
+    let runtime = tokio::runtime::Runtime::new()?;
+    let upstream = runtime.block_on(FakeUpstream::start(|query| {
+        Reply::to(query).a([192, 0, 2, 1], 3_600).send()
+    }))?;
+    println!("| query | program | instructions | ratio |\n|---|---|---|---|");
+    for load in &LOADS {
+        let mut first = None;
+        for binary in given.split(',') {
+            let [few, many] = RUNS.map(|queries| count(binary, upstream.addr(), load, queries));
+            let each = (many? - few?) / (RUNS[1] - RUNS[0]) as f64;
+            let ratio = each / *first.get_or_insert(each);
+            println!("| {} | {binary} | {each:.0} | {ratio:.3} |", load.title);
+        }
+    }
+    Ok(())
+}
+
+/// The instructions of a server from its start to its end, with so many queries.
+fn count(binary: &str, upstream: SocketAddr, load: &Load, queries: usize) -> anyhow::Result<f64> {
+    let (mut server, socket) = start(binary, upstream)?;
+    let message = |number| {
+        let number = if load.is_new { number } else { number % NAMES };
+        Query::new(&format!("host{number:05}.{}", load.zone), RecordType::A).encode()
+    };
+    let messages = (0..queries).map(message).collect::<anyhow::Result<Vec<_>>>()?;
+    for messages in messages.chunks(load.together) {
+        ask(&server, &socket, messages)?;
+    }
+    server.signal(Signal::SIGTERM)?;
+    server.wait()?;
+    let profile = std::fs::read_to_string(server.directory().join("profile"))?;
+    let total = profile.lines().find_map(|line| line.strip_prefix("totals: "));
+    Ok(total.context("callgrind tells no total")?.parse()?)
+}
+
+/// Starts a server under callgrind, and gives a socket that is connected to it.
+fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(Process, UdpSocket)> {
+    let binary = std::fs::canonicalize(binary).with_context(|| format!("no program {binary}"))?;
+    let (port, metrics) = (free_port(), free_port());
+    let corefile = format!(
+        ".:{port} {{\nbind 127.0.0.1\nmultisocket 1\nprometheus 127.0.0.1:{metrics}\n\
+         hosts names {{\nfallthrough\n}}\ncache\nforward . {upstream}\n}}"
+    );
+    let line = |n| format!("10.0.{}.{} host{n:05}.local.example\n", n / 256, n % 256);
+    let server = Launch::new("valgrind")
+        .args(["--tool=callgrind", "--callgrind-out-file=profile"])
+        .args([&*binary.to_string_lossy()])
+        .file("names", &(0..NAMES).map(line).collect::<String>())
+        .corefile(&corefile)
+        .start()?;
+    server.wait_for_line("Portolan-")?;
+    let socket = UdpSocket::bind("127.0.0.1:0")?;
+    socket.connect(("127.0.0.1", port))?;
+    socket.set_read_timeout(Some(PATIENCE))?;
+    Ok((server, socket))
+}
+
+/// Sends queries, and checks that each gets one address. Several wait in the socket of the stopped
+/// server, so that it reads them together.
+fn ask(server: &Process, socket: &UdpSocket, messages: &[Vec<u8>]) -> anyhow::Result<()> {
+    let are_several = messages.len() > 1;
+    if are_several {
+        server.signal(Signal::SIGSTOP)?;
+    }
+    for message in messages {
+        socket.send(message)?;
+    }
+    if are_several {
+        server.signal(Signal::SIGCONT)?;
+    }
+    let mut response = [0; 512];
+    for _ in messages {
+        socket.recv(&mut response)?;
+        ensure!(response[6..8] == [0, 1], "a query has no answer");
+    }
+    Ok(())
+}
