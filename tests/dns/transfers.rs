@@ -192,6 +192,10 @@ fn nobody_else_gets_a_zone() -> anyhow::Result<()> {
     ensure!(soa.contains("SOA") && !soa.contains("192.0.2"), "{soa}");
     let refused = figure(metrics, "portolan_transfers_total", &["result=\"refused\""])?;
     ensure!(refused >= 2.0, "{refused}");
+    let response = server.tcp().query("example.org", RecordType::AXFR)?;
+    assert_eq!(rcode(&response), ResponseCode::Refused);
+    assert!(response.answers.is_empty() && response.authorities.is_empty());
+    assert!(response.additionals.is_empty());
     // Nor does who has not signed the question.
     let lines =
         format!("transfer {{\n to 127.0.0.1 key xfr\n }}\n tsig {{\n secret xfr {SECRET}\n }}");

@@ -12,9 +12,11 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
 use nix::sys::signal::Signal;
 use portolan_testkit::exposition::sum;
+use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
@@ -137,6 +139,30 @@ fn a_zone_answers_and_leads_to_other_blocks() -> anyhow::Result<()> {
     }
     let response = server.udp().query("out.lan.test", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["198.51.100.3"]));
+    Ok(())
+}
+
+#[test]
+fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() -> anyhow::Result<()>
+{
+    let server = serve("www A 192.0.2.1\n", "lan.test:PORT {\n file db\n}\n")?;
+    let serial = || {
+        let response = server.udp().query("lan.test", RecordType::SOA).ok()?;
+        match &response.answers.first()?.data {
+            RData::SOA(soa) => Some(soa.serial),
+            _ => None,
+        }
+    };
+    let before = wait_for(serial).context("no SOA")?;
+    // A zone has one version a second at most, and the first one is new.
+    pause(Duration::from_secs(1));
+    let changed = clock();
+    // The serial in the file stays.
+    replace(&server, "db", "www A 192.0.2.2\n")?;
+    await_addresses(&server, "www.lan.test", &["192.0.2.2"])?;
+    wait_for(|| serial().filter(|now| *now > before)).context("the serial stays")?;
+    let took = changed.elapsed();
+    ensure!(took < Duration::from_secs(1), "{took:?}");
     Ok(())
 }
 
