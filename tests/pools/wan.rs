@@ -26,6 +26,16 @@ fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
     }
     let namespace = Namespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
+    // Without a route a socket fails to connect, and nothing would be sent on it anyway. These
+    // routes end in the namespace.
+    for family in ["-4", "-6"] {
+        namespace.run(
+            &[
+                "ip", family, "route", "add", "local", "default", "dev", "lo",
+            ],
+            "",
+        )?;
+    }
     namespace.enter(|| {
         let ports = Ports::choose();
         let text = corefile(&format!(
@@ -65,6 +75,13 @@ fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
             let is_look_up =
                 line.contains("connect(") && line.contains("<UDP") && line.contains("htons(53)");
             ensure!(is_look_up || line.contains("inet_addr(\"127."), "{line}");
+        }
+        // What is sent on a connected socket names no address: only the listener may send.
+        let listener = format!("<UDP:[127.0.0.1:{}]>", ports.dns);
+        site.await_count(&listener, 1)?;
+        for line in site.process.lines() {
+            let is_sent = line.contains("<UDP") && !line.contains("connect(");
+            ensure!(!is_sent || line.contains(&listener), "{line}");
         }
         Ok(())
     })

@@ -59,12 +59,26 @@ mod tests {
             "255.255.255.255",
             "::ffff:0.0.0.0",
         ] {
-            let address = text.parse().unwrap();
-            let reach = Reach {
-                is_anywhere: true,
-                ..Reach::default()
-            };
-            assert!(permit(address, &reach, &[address]).is_err(), "{text}");
+            let address: IpAddr = text.parse().unwrap();
+            // Not even as an address of the host, of an interface and of the container.
+            let own = [address, address.to_canonical()];
+            for (is_local, is_anywhere) in
+                [(false, false), (true, false), (false, true), (true, true)]
+            {
+                let reach = Reach {
+                    host_ips: &own,
+                    public: None,
+                    container: &own,
+                    is_local,
+                    is_anywhere,
+                };
+                // The warning must not advise 'label_checks any', which would not help.
+                assert_eq!(
+                    permit(address, &reach, &own),
+                    Err("link-local, multicast and unspecified addresses never are"),
+                    "{text}"
+                );
+            }
         }
     }
 
