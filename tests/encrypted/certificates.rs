@@ -171,12 +171,19 @@ fn client_auth_keeps_out_who_shows_no_certificate() -> anyhow::Result<()> {
 #[test]
 fn check_says_which_clients_will_refuse_a_certificate() -> anyhow::Result<()> {
     let authority = Authority::new()?;
+    let other = authority.issue(&[NAME], Validity::Current)?;
     for (names, validity, line, expected) in [
         (
             &[NAME][..],
             Validity::Current,
             "file gone key.pem",
             "would not start here: gone: No such",
+        ),
+        (
+            &[NAME],
+            Validity::Current,
+            "file cert.pem other.pem",
+            "would not start here: cert.pem: its certificate does not belong to the key in other.pem",
         ),
         (
             &[NAME],
@@ -222,6 +229,7 @@ fn check_says_which_clients_will_refuse_a_certificate() -> anyhow::Result<()> {
             ("Corefile", &*corefile),
             ("cert.pem", &certificate),
             ("key.pem", &key),
+            ("other.pem", &other.key),
         ];
         has(&run(&["check"], &files)?.stderr, expected)?;
     }

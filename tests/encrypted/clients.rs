@@ -9,6 +9,7 @@ use portolan_testkit::netns::Namespace;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
+use serde_json::Value;
 use serde_json::json;
 
 use super::home::ADDRESS;
@@ -108,11 +109,18 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
     if !needs(&["chromium", "certutil", "ip"]) || !needs_root() {
         return Ok(());
     }
-    for template in ["", "{?dns}"] {
+    let policy: Value = serde_json::from_str(include_str!("../../deploy/clients/chromium.json"))?;
+    let shipped = policy["DnsOverHttpsTemplates"]
+        .as_str()
+        .and_then(|it| it.strip_prefix("https://dns.example.org/dns-query"))
+        .context("the policy has no template for /dns-query")?;
+    // Without a variable in the template Chromium posts.
+    for template in ["", shipped] {
         visits(|home, page| {
             trust(home, ".pki/nssdb")?;
-            let state =
-                json!({"dns_over_https": {"mode": "secure", "templates": home.url() + template}});
+            // Policies are read from /etc alone; these are the settings that they stand for.
+            let (mode, templates) = (&policy["DnsOverHttpsMode"], home.url() + template);
+            let state = json!({"dns_over_https": {"mode": mode, "templates": templates}});
             fs::write(home.path("Local State"), state.to_string())?;
             Ok(format!(
                 "exec chromium --headless --no-sandbox --disable-gpu --user-data-dir=$PWD --remote-debugging-port=0 {page}"

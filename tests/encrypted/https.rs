@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Read as _;
 use std::io::Write as _;
+use std::time::Duration;
 
 use anyhow::ensure;
 use base64::Engine as _;
@@ -10,6 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hickory_proto::op::Message;
 use portolan_proto::Rcode;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::clock;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::Reply;
 use tokio::runtime::Runtime;
@@ -94,6 +96,23 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
         (&get("dropped.example.org")?, 500),
     ] {
         has(&curl(&home, arguments)?, &format!(" {status} "))?;
+    }
+    has(&curl(&home, &format!("--http2 {POST}"))?, "HTTP/2 413")
+}
+
+#[test]
+fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
+    if !needs(&["curl"]) {
+        return Ok(());
+    }
+    let home = Home::start("")?;
+    let dropped = get("dropped.example.org")?;
+    for version in ["1.1", "2"] {
+        let start = clock();
+        let head = curl(&home, &format!("--http{version} {dropped}"))?;
+        let took = start.elapsed();
+        has(&head, &format!("HTTP/{version} 500"))?;
+        ensure!(took < Duration::from_secs(1), "HTTP/{version}: {took:?}");
     }
     Ok(())
 }

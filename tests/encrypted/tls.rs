@@ -1,21 +1,29 @@
 //! DNS over TLS, and what holds for all encrypted listeners.
 
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
 use std::io::Read as _;
 use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
+use anyhow::Context as _;
+use anyhow::bail;
 use anyhow::ensure;
 use portolan_testkit::client::stream_from;
 use portolan_testkit::process::allow_open_files;
 use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
 use tokio::runtime::Runtime;
 use tokio_rustls::rustls::HandshakeKind;
 
 use super::home::ADDRESS;
+use super::home::Encrypted;
 use super::home::Home;
 use super::home::NAME;
 use super::home::WEB;
@@ -27,7 +35,12 @@ use super::home::local;
 use super::home::query;
 use super::home::receive;
 use super::home::tcp;
+use crate::cli::site::Site;
+use crate::publish::site::eventually;
 use crate::support::needs;
+
+/// The time between two octets of a slow client.
+const DRIP: Duration = Duration::from_millis(800);
 
 #[test]
 fn another_protocol_is_refused_in_the_handshake() -> anyhow::Result<()> {
@@ -131,28 +144,27 @@ fn timing_slow_clients_are_let_go_and_hold_nobody_up() -> anyhow::Result<()> {
     let mut silent = (0..20)
         .map(|_| tcp(home.tls))
         .collect::<Result<Vec<_>, _>>()?;
-    let mut slow = [
+    let slow = [
         (home.connect(NAME)?, framed(&query(WEB))?),
         (
             encrypt(home.client(None)?, NAME, tcp(home.https)?)?,
-            b"GET /".to_vec(),
+            b"GET /dns-query".to_vec(),
         ),
     ];
-    for at in 0..3 {
-        for (stream, octets) in &mut slow {
-            stream.write_all(&octets[at..=at])?;
+    thread::scope(|scope| {
+        let drips = slow.map(|(stream, octets)| {
+            scope.spawn(move || drip(stream, &octets).map(|()| start.elapsed()))
+        });
+        for _ in 0..3 {
+            ask(&mut home.connect(NAME)?)?;
+            pause(DRIP);
         }
-        ask(&mut home.connect(NAME)?)?;
-        pause(Duration::from_millis(800));
-    }
-    for (stream, _) in &mut slow {
-        drop(stream.read_to_end(&mut Vec::new()));
-        ensure!(
-            (3..5).contains(&start.elapsed().as_secs()),
-            "{:?}",
-            start.elapsed()
-        );
-    }
+        for dripping in drips {
+            let took = dripping.join().ok().context("the drip has panicked")??;
+            ensure!((3..5).contains(&took.as_secs()), "{took:?}");
+        }
+        anyhow::Ok(())
+    })?;
     ensure!(silent[0].read(&mut [0])? == 0);
     ensure!(
         (5..8).contains(&start.elapsed().as_secs()),
@@ -219,4 +231,56 @@ fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow
     // The machine may have had other things to do.
     ensure!(margins.iter().flatten().count() >= 3, "{margins:?}");
     Ok(())
+}
+
+#[test]
+fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::Result<()> {
+    let (tls, https) = (free_port(), free_port());
+    let plain = Site::start(".:@dns {\n bind 127.0.0.1\n whoami\n}")?;
+    let encrypted = Site::start(&format!(
+        ".:@dns tls://.:{tls} https://.:{https} quic://.:{tls} {{\n bind 127.0.0.1\n tls self\n whoami\n}}"
+    ))?;
+    // A new thread has the name of its parent for a moment.
+    eventually(|| {
+        let (without, with) = (threads(&plain)?, threads(&encrypted)?);
+        let names = ["admin", "log-writer", "portolan", "query", "udp"];
+        ensure!(without.keys().map(String::as_str).eq(names), "{without:?}");
+        ensure!(without == with, "{without:?} {with:?}");
+        Ok(())
+    })
+}
+
+/// How many threads of each name a server has, but for `control`: those come and go as files
+/// are read.
+fn threads(site: &Site) -> anyhow::Result<BTreeMap<String, usize>> {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for task in fs::read_dir(format!("/proc/{}/task", site.process.pid()))? {
+        let name = fs::read_to_string(task?.path().join("comm"))?;
+        // The address of its socket follows `udp`.
+        let name = if name.starts_with("udp") {
+            "udp"
+        } else {
+            name.trim()
+        };
+        *counts.entry(name.to_owned()).or_default() += 1;
+    }
+    counts.remove("control");
+    Ok(counts)
+}
+
+/// Sends octets one by one until the server closes the connection; fails if it takes eight.
+fn drip(mut stream: Encrypted, octets: &[u8]) -> anyhow::Result<()> {
+    for octet in octets.chunks(1).take(8) {
+        if stream.write_all(octet).is_err() {
+            return Ok(());
+        }
+        // Not before: the first octet makes the handshake, which may take longer.
+        stream.sock.set_read_timeout(Some(DRIP))?;
+        match stream.read(&mut [0]) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Ok(0) | Err(_) => return Ok(()),
+            Ok(count) => bail!("{count} octets answer a part of a request"),
+        }
+    }
+    bail!("the connection stays open as long as octets come")
 }
