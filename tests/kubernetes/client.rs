@@ -131,17 +131,28 @@ fn only_what_the_cluster_role_allows_is_asked() -> anyhow::Result<()> {
     let (api, server) = start(ALL, &objects)?;
     server.counts("connected", "", 12)?;
     let mut allowed = Vec::new();
-    for (group, resources) in super::real::RULES {
-        let root = match group {
-            "" => "api/v1".to_owned(),
-            "externaldns.k8s.io" => format!("apis/{group}/v1alpha1"),
-            _ => format!("apis/{group}/v1"),
-        };
-        allowed.extend(resources.split(' ').map(|it| format!("GET /{root}/{it}?")));
+    for rule in super::real::rules() {
+        for group in rule.groups {
+            let root = match group {
+                "" => "api/v1".to_owned(),
+                "externaldns.k8s.io" => format!("apis/{group}/v1alpha1"),
+                _ => format!("apis/{group}/v1"),
+            };
+            for resource in &rule.resources {
+                allowed.push((format!("GET /{root}/{resource}?"), rule.verbs.clone()));
+            }
+        }
     }
     for request in api.requests("") {
+        let verb = if request.contains("watch=") {
+            "watch"
+        } else {
+            "list"
+        };
         ensure!(
-            allowed.iter().any(|it| request.starts_with(it)),
+            allowed
+                .iter()
+                .any(|(path, verbs)| request.starts_with(path) && verbs.contains(&verb)),
             "{request}"
         );
     }

@@ -21,7 +21,8 @@ fn c13_an_address_wins_over_a_host_name() -> anyhow::Result<()> {
         "lb.example.net 192.0.2.1",
     )];
     let (_api, server) = start("", &objects)?;
-    server.is("app", A1)
+    server.is("app", A1)?;
+    server.is("app CNAME", "NODATA")
 }
 
 #[test]

@@ -56,6 +56,16 @@ fn c09_an_internal_name_has_all_cluster_addresses() -> anyhow::Result<()> {
 }
 
 #[test]
+fn c13_an_address_is_published_without_the_host_name_beside_it() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let objects = [ingress("a", "a.example.org", "lb.example.net 192.0.2.1")];
+    let (_api, _server) = both(&mock, "", &objects)?;
+    has(&mock, "a", "A 192.0.2.1")
+}
+
+#[test]
 fn c15_a_status_that_is_emptied_deletes_nothing() -> anyhow::Result<()> {
     let Some(mock) = Mock::start()? else {
         return Ok(());
@@ -123,6 +133,11 @@ fn c31_an_annotation_names_a_route_and_the_wildcard_stays_out() -> anyhow::Resul
     ];
     let (_api, server) = both(&mock, "", &objects)?;
     has(&mock, "n", "A 192.0.2.1")?;
+    let zone = mock.control(ACCOUNT, "zone")?;
+    ensure!(
+        !zone.contains('*') && zone.matches(A1).count() == 1,
+        "{zone}"
+    );
     server.counts("names", "", 1)
 }
 

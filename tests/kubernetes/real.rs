@@ -11,17 +11,28 @@ use serde_json::{Value, json};
 use self::control_plane::{ControlPlane, KEYS};
 use super::site::{A1, A2, ALL, BOTH, Server, directive, until};
 
-/// The groups and resources that the ClusterRole may list and watch.
-pub(super) const RULES: [(&str, &str); 5] = [
-    ("", "services nodes"),
-    ("networking.k8s.io", "ingresses"),
-    ("discovery.k8s.io", "endpointslices"),
-    (
-        "gateway.networking.k8s.io",
-        "gateways listenersets httproutes grpcroutes tlsroutes tcproutes udproutes",
-    ),
-    ("externaldns.k8s.io", "dnsendpoints"),
-];
+/// A rule of a ClusterRole.
+pub(super) struct Rule {
+    /// Its API groups.
+    pub(super) groups: Vec<&'static str>,
+    /// Its resources.
+    pub(super) resources: Vec<&'static str>,
+    /// What may be done with them.
+    pub(super) verbs: Vec<&'static str>,
+}
+
+/// The rules of the ClusterRole that is shipped, which has each list in brackets.
+pub(super) fn rules() -> Vec<Rule> {
+    include_str!("../../deploy/kubernetes/base/rbac.yaml")
+        .split("\n  - ")
+        .filter(|rule| rule.contains("verbs:"))
+        .map(|rule| Rule {
+            groups: list(rule, "apiGroups: ["),
+            resources: list(rule, "resources: ["),
+            verbs: list(rule, "verbs: ["),
+        })
+        .collect()
+}
 
 #[ignore = "needs kube-apiserver, etcd, kubectl and openssl: just real-kubernetes"]
 #[test]
@@ -34,10 +45,9 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
         anyhow::Ok(plane.kubeconfig(&format!("token: {}", token.trim())))
     };
     let (allowed, stranger) = (account("portolan")?, account("stranger")?);
-    let rules = RULES.map(|(group, resources)| {
-        let resources = Vec::from_iter(resources.split(' '));
-        json!({"apiGroups": [group], "resources": resources, "verbs": ["list", "watch"]})
-    });
+    let rules = Vec::from_iter(rules().iter().map(
+        |rule| json!({"apiGroups": rule.groups, "resources": rule.resources, "verbs": rule.verbs}),
+    ));
     plane.create(&[object("ClusterRole", "/portolan")
         .with("apiVersion", "rbac.authorization.k8s.io/v1")
         .with("rules", rules)])?;
@@ -119,4 +129,12 @@ fn definition(example: &Value) -> Value {
             "spec.names",
             json!({"kind": text("kind"), "plural": plural}),
         )
+}
+
+/// The words of a rule between `opening` and the next closing bracket.
+fn list(rule: &'static str, opening: &str) -> Vec<&'static str> {
+    let (_, rest) = rule.split_once(opening).unwrap_or_default();
+    let (words, _) = rest.split_once(']').unwrap_or_default();
+    let words = words.split_terminator(',');
+    words.map(|word| word.trim().trim_matches('"')).collect()
 }

@@ -53,10 +53,14 @@ fn c43_a_final_dot_means_nothing_and_a_long_text_is_split() -> anyhow::Result<()
     let text = "x".repeat(400);
     let objects = [
         dns_endpoint("a", "CNAME", &["t.example.net.", "t.example.net"]),
+        dns_endpoint("dot", "CNAME", &["t.example.net."]),
+        dns_endpoint("bare", "CNAME", &["t.example.net"]),
         dns_endpoint("t", "TXT", &[&text]),
     ];
     let (_api, server) = start(ALL, &objects)?;
-    server.is("a CNAME", "t.example.net.")?;
+    for question in ["a CNAME", "dot CNAME", "bare CNAME"] {
+        server.is(question, "t.example.net.")?;
+    }
     server.becomes("t TXT", &text)?;
     let response = server.ask("t TXT")?;
     ensure!(matches!(&response.answers[0].data, RData::TXT(it) if it.txt_data.len() == 2));
