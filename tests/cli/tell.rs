@@ -11,6 +11,10 @@ use super::site::Site;
 use super::site::finish;
 use super::site::run;
 use crate::observe::http;
+use crate::pools::service::Service;
+use crate::publish::mock::Mock;
+use crate::publish::mock::TOKEN;
+use crate::publish::site::eventually;
 
 /// A server with a few names.
 const COREFILE: &str = "example.org:@dns {
@@ -73,6 +77,70 @@ fn commands_say_what_the_api_says() -> anyhow::Result<()> {
             "{arguments:?}: {ended:?}\n{body}"
         );
         ensure!(ended.code == Some(code), "{arguments:?}: {ended:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn status_says_what_the_api_says_but_for_figures_that_move() -> anyhow::Result<()> {
+    let site = Site::start(COREFILE)?;
+    let at = format!("127.0.0.1:{}", site.ports.health);
+    let steady = |text: &str| -> anyhow::Result<Value> {
+        let mut status: Value = serde_json::from_str(text)?;
+        for figure in ["uptime_s", "memory_bytes", "queries_per_s"] {
+            ensure!(status.get(figure).is_some(), "no {figure} in {text}");
+            status[figure] = Value::Null;
+        }
+        Ok(status)
+    };
+    let ended = ask(&at, &["status", "--wait", "5s", "--json"])?;
+    ended.ensure_code(0)?;
+    let (_, body) = http::get(site.ports.health, "/api/v1/status")?;
+    ensure!(
+        steady(&ended.stdout)? == steady(&body)?,
+        "{ended:?}\n{body}"
+    );
+    Ok(())
+}
+
+#[test]
+fn pools_wan_and_publish_say_what_the_api_says() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let teller = Service::start("127.0.0.1", 0)?;
+    teller.respond("200 OK", "192.0.2.1");
+    let corefile = format!(
+        "example.org:@dns {{
+            bind 127.0.0.1
+            health 127.0.0.1:@health
+            pool www.example.org {{
+                target 192.0.2.7
+            }}
+            wan-address {{
+                http {}
+                allow_private
+            }}
+            {}
+        }}",
+        teller.url()?,
+        mock.directive("cloudflare", "names all")
+    );
+    let site = Site::start_with(&corefile, |launch, _| launch.file("token", TOKEN))?;
+    let at = format!("127.0.0.1:{}", site.ports.health);
+    for (command, expected) in [
+        ("pools", "192.0.2.7"),
+        ("wan", "192.0.2.1"),
+        ("publish", "www.example.org"),
+    ] {
+        // A round may end between the two questions.
+        eventually(|| {
+            let (_, body) = http::get(site.ports.health, &format!("/api/v1/{command}"))?;
+            ensure!(body.contains(expected), "{command}: {body}");
+            let ended = ask(&at, &[command, "--json"])?;
+            ensure!(ended.stdout == format!("{body}\n"), "{ended:?}\n{body}");
+            Ok(())
+        })?;
     }
     Ok(())
 }

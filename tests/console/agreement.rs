@@ -67,8 +67,12 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
     site.ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
     let (mut dice, mut explained) = (1, BTreeMap::new());
-    for _ in 0..10_000 {
-        let name = [draw(&mut dice, &FIRSTS), draw(&mut dice, &ZONES)].concat();
+    for round in 0..10_000 {
+        let mut name = [draw(&mut dice, &FIRSTS), draw(&mut dice, &ZONES)].concat();
+        // Some names are asked once only. Not all: each new question costs a request.
+        if round % 8 == 0 {
+            name = format!("n{round}.{name}");
+        }
         let qtype = draw(&mut dice, &["A", "AAAA", "CNAME", "TXT"]);
         let client = draw(&mut dice, &["127.0.0.1", "127.0.0.2", "127.0.0.3"]);
         let path = format!("explain?name={name}&type={qtype}&client={client}&resolve=true");
@@ -95,7 +99,7 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
             "{told}\n{rcode} {answered:?}"
         );
     }
-    ensure!(explained.len() > 500, "{} questions", explained.len());
+    ensure!(explained.len() > 1750, "{} questions", explained.len());
     Ok(())
 }
 

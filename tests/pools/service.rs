@@ -76,7 +76,7 @@ impl Service {
     }
 
     /// Its URL.
-    pub(super) fn url(&self) -> anyhow::Result<String> {
+    pub(crate) fn url(&self) -> anyhow::Result<String> {
         Ok(format!("http://{}/", self.listener.local_addr()?))
     }
 
