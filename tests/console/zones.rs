@@ -129,9 +129,17 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
     let files = [("db", &*zone), ("lines", "192.0.2.99 mail.example.org\n")];
     let site = engine.serve(lines, &files)?;
     for (query, field, expected) in [
-        ("limit=1&q=example.org", "/type", &["A", "NS", "SOA", "MX", "CAA"][..]),
+        (
+            "limit=1&q=example.org",
+            "/type",
+            &["A", "NS", "SOA", "MX", "CAA"][..],
+        ),
         ("type=MX", "/value", &["10 mail.example.org."]),
-        ("q=CA.example.net", "/value", &["0 issue \"ca.example.net\""]),
+        (
+            "q=CA.example.net",
+            "/value",
+            &["0 issue \"ca.example.net\""],
+        ),
         ("q=mail&type=A", "/owner/kind", &["hosts", "zone"]),
         ("q=mail&type=A", "/state", &["served", "hidden"]),
         ("state=hidden", "/value", &["192.0.2.2"]),

@@ -82,7 +82,10 @@ impl<'f> Records<'f> {
             self.has_more = true;
             return;
         }
-        self.page.entry(self.key.clone()).or_default().extend(rows());
+        self.page
+            .entry(self.key.clone())
+            .or_default()
+            .extend(rows());
         if self.page.len() > self.filter.limit {
             self.page.pop_last();
             self.has_more = true;

@@ -428,7 +428,8 @@ impl Reader<'_, '_> {
         if range.count() > MAX_RECORDS - self.count {
             return Err((at, Fault::TooManyRecords(MAX_RECORDS)));
         }
-        let is_head = |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
+        let is_head =
+            |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
         // As BIND has it, one text in quotes is all the data, however many values it has.
         let is_one = rest.len() == rest.iter().take_while(is_head).count() + 2;
         let mut line = Vec::new();

@@ -145,7 +145,9 @@ fn parameter(key: u16, value: &[u8]) -> Option<String> {
     };
     match key {
         parameters::MANDATORY => list(2, &|key| {
-            Some(parameters::name_of(u16::from_be_bytes(key.try_into().ok()?)))
+            Some(parameters::name_of(u16::from_be_bytes(
+                key.try_into().ok()?,
+            )))
         }),
         parameters::ALPN => Some(quoted(&strings(value)?.join(&b','))),
         parameters::PORT | parameters::GROUPS => list(2, &|it| exact_word(Field::Short, it)),

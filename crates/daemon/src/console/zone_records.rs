@@ -85,7 +85,10 @@ impl Listed {
         for (name, set) in self.own.rrsets() {
             let rtype = set.rtype();
             if filter.is_forward_only && is_reverse(name.as_wire())
-                || filter.rtype.as_ref().is_some_and(|it| *it != rtype.to_string())
+                || filter
+                    .rtype
+                    .as_ref()
+                    .is_some_and(|it| *it != rtype.to_string())
             {
                 continue;
             }
@@ -109,7 +112,9 @@ impl Listed {
                 reason: is_hidden.then(|| "earlier_stage".to_owned()),
                 owner: owner.clone(),
             };
-            page.offer(name.as_wire(), taken().count(), || taken().map(row).collect());
+            page.offer(name.as_wire(), taken().count(), || {
+                taken().map(row).collect()
+            });
         }
     }
 

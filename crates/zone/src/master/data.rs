@@ -143,7 +143,8 @@ impl<'e, 't> Data<'e, 't> {
             Field::Hex => self.hex("hexadecimal digits")?,
             Field::Base64 => {
                 let text = self.joined("base 64")?;
-                let octets = base64(&text).ok_or_else(|| Fault::Expected("base 64", shown(&text)))?;
+                let octets =
+                    base64(&text).ok_or_else(|| Fault::Expected("base 64", shown(&text)))?;
                 self.out.extend_from_slice(&octets);
             }
             Field::Salt => {
@@ -155,7 +156,9 @@ impl<'e, 't> Data<'e, 't> {
             }
             Field::Hash => {
                 let hash = self.word("a hash in base 32", |text| {
-                    BASE32HEX_NOPAD.decode(&text.as_bytes().to_ascii_uppercase()).ok()
+                    BASE32HEX_NOPAD
+                        .decode(&text.as_bytes().to_ascii_uppercase())
+                        .ok()
                 })?;
                 self.with_length(&hash)?;
             }
@@ -332,4 +335,3 @@ fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
 fn shown(text: &str) -> String {
     text.chars().take(64).collect()
 }
-

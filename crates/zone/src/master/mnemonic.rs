@@ -29,7 +29,9 @@ pub(super) fn certificate(text: &str) -> Option<u16> {
 
 /// The number of a mnemonic, in any case.
 fn look_up<T: Copy>(list: &[(&str, T)], text: &str) -> Option<T> {
-    let known = list.iter().find(|(name, _)| text.eq_ignore_ascii_case(name));
+    let known = list
+        .iter()
+        .find(|(name, _)| text.eq_ignore_ascii_case(name));
     known.map(|(_, number)| *number)
 }
 

@@ -112,4 +112,3 @@ fn protocols(list: &[u8]) -> Option<Vec<u8>> {
     }
     Some(out)
 }
-

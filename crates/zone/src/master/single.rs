@@ -25,7 +25,11 @@ pub fn read_record(text: &str, section: Section, class: Class) -> Result<ReplyRe
     read.map_err(|(_, fault)| fault)?;
     let mut tokens = entry.tokens.iter();
     let mut owner = Vec::new();
-    read_name(tokens.next().ok_or(Fault::Missing("a record"))?, ROOT, &mut owner)?;
+    read_name(
+        tokens.next().ok_or(Fault::Missing("a record"))?,
+        ROOT,
+        &mut owner,
+    )?;
     let (mut ttl, mut written_class) = (None, None);
     let token = loop {
         let token = tokens.next().ok_or(Fault::NoType)?;
