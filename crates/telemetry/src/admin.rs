@@ -179,8 +179,6 @@ struct Fresh {
 /// A listener that is served.
 #[derive(Debug)]
 struct Listening {
-    /// The address as typed.
-    typed: String,
     /// The address it got.
     local: SocketAddr,
     /// Whether `/health` is found there.
@@ -353,7 +351,7 @@ impl Admin {
             info!(target: "plugin", "version endpoint listening on {typed}");
         }
         let router = routes::router(&serves, &self.services);
-        let listening = self.serve(typed, serves.contains(&Serves::Health), fresh, router);
+        let listening = self.serve(serves.contains(&Serves::Health), fresh, router);
         self.listening.insert(listen, listening);
     }
 
@@ -387,14 +385,6 @@ impl Admin {
         self.engine
             .spawn(Listener::new(listener, routes, stop).run());
         Ok(name)
-    }
-
-    /// The addresses served: as typed, and as the system gave them.
-    pub fn local_addrs(&self) -> Vec<(&str, SocketAddr)> {
-        let listening = self.listening.values();
-        listening
-            .map(|listening| (listening.typed.as_str(), listening.local))
-            .collect()
     }
 
     /// Listens on one address, if need be beside a listener that `plan` closes.
@@ -447,7 +437,7 @@ impl Admin {
     }
 
     /// Starts serving a listener.
-    fn serve(&self, typed: String, has_health: bool, fresh: Fresh, router: Router) -> Listening {
+    fn serve(&self, has_health: bool, fresh: Fresh, router: Router) -> Listening {
         let Fresh {
             listener,
             socket,
@@ -458,7 +448,6 @@ impl Admin {
         self.engine
             .spawn(Listener::new(Source::Port(listener), routes, stop.clone()).run());
         Listening {
-            typed,
             local,
             has_health,
             socket,
