@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use portolan_proto::Flags;
 use portolan_proto::Rtype;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
@@ -125,7 +126,7 @@ fn timing_a_restart_goes_on_above_the_serials_of_secondaries() -> anyhow::Result
     let numbers = [copy, 2, 3, 4, 5].map(u32::to_be_bytes);
     let soa = [&[0, 0], numbers.as_flattened()].concat();
     let secondary = Upstream::start(move |query| {
-        let reply = Reply::to(query);
+        let reply = Reply::to(query).flags(Flags::AUTHORITATIVE);
         reply.answer(Rtype::SOA, 60, &soa).send()
     })?;
     let corefile = format!(

@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use portolan_config::{ServerBlock, TransferClients};
-use portolan_proto::{Message, Name, Rtype, Section};
-use portolan_zone::is_newer;
+use portolan_proto::{Message, Name, Rtype};
+use portolan_zone::{is_newer, serial_of};
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
 
@@ -112,18 +112,6 @@ async fn ask(
     highest
 }
 
-/// The serial of a zone in a response.
-fn serial_of(message: &Message, zone: &Name) -> Option<u32> {
-    let mut records = message.records();
-    let soa = records.find(|record| {
-        let is_soa = record.section == Section::Answer && record.rtype == Rtype::SOA;
-        is_soa && record.owner().is_some_and(|owner| owner == *zone)
-    })?;
-    // Behind the serial are four more numbers (RFC 1035 §3.3.13).
-    let serial = soa.rdata().last_chunk::<20>()?.first_chunk()?;
-    Some(u32::from_be_bytes(*serial))
-}
-
 /// The question for the SOA of a zone.
 fn question(id: u16, zone: &Name) -> Vec<u8> {
     let [high, low] = id.to_be_bytes();
@@ -137,3 +125,40 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Most questions.
 const MAX_QUESTIONS: usize = 1_000;
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::{Flags, Rcode};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_serial_with_authority_is_believed() {
+        let zones: [Name; 1] = ["example.org".parse().unwrap()];
+        for (bits, expected) in [
+            (Flags::AUTHORITATIVE, Some(7)),
+            (0, None),
+            (Flags::AUTHORITATIVE | Rcode::REFUSED.0, None),
+        ] {
+            let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+            let secondaries = [(zones.to_vec(), socket.local_addr().unwrap())];
+
+            let (found, ()) = tokio::join!(serials(&zones, &secondaries), answer(&socket, bits));
+
+            assert_eq!(found.into_values().next(), expected, "{bits:#06x}");
+        }
+    }
+
+    /// Answers one question with a SOA of the serial 7, and these bits in the header.
+    async fn answer(socket: &UdpSocket, bits: u16) {
+        let mut message = vec![0; 512];
+        let (length, client) = socket.recv_from(&mut message).await.unwrap();
+        message.truncate(length);
+        let [high, low] = (Flags::RESPONSE | bits).to_be_bytes();
+        message[2..8].copy_from_slice(&[high, low, 0, 1, 0, 1]);
+        // The name of the question, SOA, IN, a TTL, the length, and the root twice.
+        message.extend([0xc0, 12, 0, 6, 0, 1, 0, 0, 0, 60, 0, 22, 0, 0]);
+        message.extend([7, 2, 3, 4, 5].map(u32::to_be_bytes).as_flattened());
+        socket.send_to(&message, client).await.unwrap();
+    }
+}
