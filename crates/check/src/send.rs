@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use portolan_proto::{Class, Flags, Message, Name, Rcode, ResponseWriter, Rtype};
+use portolan_proto::{Flags, Message, Name, Rcode, ResponseWriter, Rtype};
 use portolan_target::{Check, Http};
 use portolan_transport::{Get, Trust, connect_udp};
 use socket2::SockRef;
@@ -119,15 +119,9 @@ async fn dns(
     let (qname, qtype) = wanted
         .cloned()
         .unwrap_or_else(|| (Name::root(), Rtype::SOA));
-    let question = [
-        qname.as_wire(),
-        &qtype.0.to_be_bytes(),
-        &Class::IN.0.to_be_bytes(),
-    ]
-    .concat();
-    let (id, mut query) = (rand::random(), Vec::new());
+    let id = rand::random();
     let flags = wanted.map_or(0, |_| Flags::RECURSION_DESIRED);
-    ResponseWriter::query(&mut query, id, flags, &question, None);
+    let query = ResponseWriter::query_about(id, flags, &qname, qtype);
     let is_response = |message: &Message| {
         let is_asked = message
             .question()

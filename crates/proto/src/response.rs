@@ -1,7 +1,8 @@
 //! Writing a response.
 
 use crate::{
-    EdnsReply, Flags, HEADER_LEN, MAX_NAME, Message, Name, Opcode, Query, Rcode, Rtype, Section,
+    Class, EdnsReply, Flags, HEADER_LEN, MAX_NAME, Message, Name, Opcode, Query, Rcode, Rtype,
+    Section,
 };
 
 /// What the header of a response says.
@@ -317,6 +318,16 @@ impl<'b> ResponseWriter<'b> {
             };
             reply.write_to(out, Rcode::NOERROR, dnssec_ok);
         }
+    }
+
+    /// A query about a name and a type in the class IN, without an OPT. `bits` are the
+    /// second 16 bits of its header.
+    pub fn query_about(id: u16, bits: u16, qname: &Name, qtype: Rtype) -> Vec<u8> {
+        let (qtype, qclass) = (qtype.0.to_be_bytes(), Class::IN.0.to_be_bytes());
+        let question = [qname.as_wire(), &qtype, &qclass].concat();
+        let mut octets = Vec::new();
+        Self::query(&mut octets, id, bits, &question, None);
+        octets
     }
 }
 

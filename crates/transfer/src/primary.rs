@@ -12,6 +12,7 @@ use portolan_proto::MessageError;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Rcode;
+use portolan_proto::ResponseWriter;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_tsig::Exchange;
@@ -155,14 +156,10 @@ impl Primary {
         let id = rand::random();
         let soa = base.and_then(|base| base.rrset(apex, Rtype::SOA));
         let soa = soa.map(RrsetRef::as_wire);
-        let mut octets = Vec::new();
-        for number in [id, 0, 1, 0, u16::from(soa.is_some()), 0] {
-            octets.extend_from_slice(&number.to_be_bytes());
-        }
-        octets.extend_from_slice(apex.as_wire());
-        octets.extend_from_slice(&qtype.0.to_be_bytes());
-        octets.extend_from_slice(&Class::IN.0.to_be_bytes());
+        let mut octets = ResponseWriter::query_about(id, 0, apex, qtype);
         if let Some(soa) = soa {
+            // The authority section has one record (RFC 1035 §4.1.1).
+            octets[8..10].copy_from_slice(&1_u16.to_be_bytes());
             // A pointer to the name of the question.
             octets.extend_from_slice(&[0xc0, 12]);
             octets.extend_from_slice(soa);

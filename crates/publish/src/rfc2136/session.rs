@@ -5,7 +5,6 @@ use std::time::Duration;
 use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
 
-use portolan_proto::Class;
 use portolan_proto::Message;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
@@ -249,11 +248,7 @@ fn serial_of(message: &Message, apex: &Name) -> Result<u32, Failure> {
 
 /// A question about a name and type.
 pub(super) fn query(name: &Name, rtype: Rtype) -> Vec<u8> {
-    let (t, c) = (rtype.0.to_be_bytes(), Class::IN.0.to_be_bytes());
-    let question = [name.as_wire(), &t, &c].concat();
-    let mut octets = Vec::new();
-    ResponseWriter::query(&mut octets, rand::random(), 0, &question, None);
-    octets
+    ResponseWriter::query_about(rand::random(), 0, name, rtype)
 }
 
 /// The time of a server that refuses a signature because of the time, in seconds since 1970

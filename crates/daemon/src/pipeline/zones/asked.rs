@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use portolan_config::{ServerBlock, TransferClients};
-use portolan_proto::{Message, Name, Rtype};
+use portolan_proto::{Message, Name, ResponseWriter, Rtype};
 use portolan_zone::{is_newer, serial_of};
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
@@ -77,12 +77,9 @@ async fn ask(
     let first: u16 = rand::random();
     let id_of = |number: usize| first.wrapping_add(u16::try_from(number).unwrap_or_default());
     for (number, zone, server) in &questions {
+        let query = ResponseWriter::query_about(id_of(*number), 0, zone, Rtype::SOA);
         // Whoever cannot be reached has nothing to say.
-        drop(
-            socket
-                .send_to(&question(id_of(*number), zone), server)
-                .await,
-        );
+        drop(socket.send_to(&query, server).await);
     }
     let mut open = questions;
     let mut buffer = vec![0; 4_096];
@@ -110,14 +107,6 @@ async fn ask(
         }
     }
     highest
-}
-
-/// The question for the SOA of a zone.
-fn question(id: u16, zone: &Name) -> Vec<u8> {
-    let [high, low] = id.to_be_bytes();
-    let header = [high, low, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    let rtype = Rtype::SOA.0.to_be_bytes();
-    [&header[..], zone.as_wire(), &rtype, &[0, 1]].concat()
 }
 
 /// How long secondaries may take.
