@@ -25,7 +25,7 @@ use crate::flush::Caches;
 use crate::source::Source;
 
 pub(crate) use self::command::publish;
-pub(crate) use self::gather::{Answered, Gatherer, lead, of_all_names};
+pub(crate) use self::gather::{Gatherer, lead};
 pub(crate) use self::routes::routes;
 pub(crate) use self::told::ToldZone;
 

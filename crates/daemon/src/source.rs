@@ -1,5 +1,6 @@
 //! Sources of names. Each directive that has one is a module of its own here.
 
+mod answered;
 mod context;
 mod directive;
 mod docker_cluster;
@@ -18,6 +19,7 @@ use prometheus::Registry;
 
 use self::directive::Sources;
 
+pub(crate) use self::answered::Answered;
 pub(crate) use self::context::SourceParts;
 pub(crate) use self::directive::SourceConfig;
 pub(crate) use self::identity::Identity;

@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use portolan_config::ServerBlock;
-use portolan_feed::{Feed, Ground, Listener, Wanted, Wish, Wishes};
+use portolan_feed::{Ground, Listener, Wanted, Wish};
 use portolan_proto::{Name, Rtype};
 use portolan_table::{Row, Source as Origin};
 use portolan_target::Target;
@@ -15,22 +15,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::source::Source;
-
-/// What a source has for publishers of all names.
-#[derive(Clone, Default)]
-pub(crate) struct Answered {
-    /// Its rows, if it has no wishes.
-    pub(crate) feed: Feed,
-    /// Whether all its files have been read, or all its kinds listed, if it has such.
-    pub(crate) is_whole: Option<watch::Receiver<bool>>,
-    /// Its own wishes.
-    pub(crate) own: Wishes,
-    /// Those of the whole block, if this source leads it. They outlast a reload with the source.
-    pub(crate) gathered: Wishes,
-    /// Whether those have been gathered for the configuration in effect.
-    pub(crate) is_gathered: watch::Sender<bool>,
-}
+use crate::source::{Answered, Source};
 
 /// Keeps the wishes of a block up to date.
 pub(crate) struct Gatherer {
@@ -53,18 +38,6 @@ const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Changes within this time are gathered together.
 const TOGETHER: Duration = Duration::from_millis(100);
-
-/// The publishers for which all names of a block are gathered: those with `names all`, and any
-/// beside `publish_only`. They are a part of what its sources are made from, so that no other
-/// block shares those.
-pub(crate) fn of_all_names(block: &ServerBlock) -> Vec<String> {
-    block
-        .publish
-        .iter()
-        .filter(|it| it.all_names || block.has_publish_only())
-        .map(|it| it.name.clone())
-        .collect()
-}
 
 /// The source whose wishes are those of its block: the one that a cluster shares, else the first.
 pub(crate) fn lead<'a>(sources: &[&'a Source]) -> Option<&'a Source> {

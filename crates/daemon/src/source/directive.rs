@@ -10,11 +10,11 @@ use portolan_server::{LocalLayer, LookupLog};
 use portolan_table::LayerId;
 use tokio::sync::watch;
 
+use super::answered::Answered;
 use super::context::Context;
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
-use crate::publish::Answered;
 
 /// A directive that has a source of names.
 pub(crate) trait Directive {

@@ -19,6 +19,7 @@ use portolan_server::LocalLayer;
 use portolan_table::{LayerId, LayerOptions, WildcardDepth};
 use prometheus::Registry;
 
+use super::answered::{Answered, of_all_names};
 use super::context::Context;
 use super::directive::{Directive, Load, SourceConfig, Started, Starting};
 use super::host_ips::Asker;
@@ -26,7 +27,6 @@ use super::identity::Identity;
 use super::layers::derived;
 use super::tellers::Tellers;
 use crate::network::Network;
-use crate::publish::{Answered, of_all_names};
 use crate::{clusters, translate};
 
 /// The directive.

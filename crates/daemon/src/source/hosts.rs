@@ -9,12 +9,12 @@ use portolan_server::LocalLayer;
 use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
+use super::answered::{Answered, of_all_names};
 use super::context::Context;
 use super::directive::{Directive, SourceConfig, Started, Starting};
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
-use crate::publish::{Answered, of_all_names};
 use crate::translate;
 
 /// The directive.

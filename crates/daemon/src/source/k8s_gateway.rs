@@ -9,12 +9,12 @@ use portolan_server::{LocalLayer, UnknownAction};
 use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
+use super::answered::{Answered, of_all_names};
 use super::context::Context;
 use super::directive::{Load, SourceConfig, Sources, Started, Starting};
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
-use crate::publish::{Answered, of_all_names};
 use crate::translate;
 
 /// The directive, with the clients that its sources share.

@@ -10,12 +10,12 @@ use portolan_table::{LayerId, WildcardDepth};
 use portolan_target::{Pool, SHORT_TTL};
 use tokio::sync::watch;
 
+use super::answered::{Answered, of_all_names};
 use super::context::Context;
 use super::directive::{Directive, SourceConfig, Started, Starting};
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
-use crate::publish::{Answered, of_all_names};
 
 /// The directive.
 pub(super) struct PoolDirective;

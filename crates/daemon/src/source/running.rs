@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::answered::Answered;
 use super::context::{Context, SourceParts};
 use super::directive::{Load, SourceConfig, Started};
 use super::identity::Identity;
@@ -17,7 +18,6 @@ use super::layers::derived;
 use super::tellers::Tellers;
 use crate::builder::BuilderHandle;
 use crate::clusters::Running;
-use crate::publish::Answered;
 
 /// A source that runs, and its layer.
 pub(crate) struct Source {

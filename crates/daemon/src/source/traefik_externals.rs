@@ -12,13 +12,13 @@ use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 use tokio::sync::watch;
 
+use super::answered::{Answered, of_all_names};
 use super::context::Context;
 use super::directive::{Directive, SourceConfig, Started, Starting};
 use super::host_ips::Asker;
 use super::identity::Identity;
 use super::tellers::Tellers;
 use crate::network::Network;
-use crate::publish::{Answered, of_all_names};
 use crate::translate;
 
 /// The directive.
