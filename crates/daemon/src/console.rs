@@ -10,6 +10,7 @@ mod events;
 mod explain;
 mod facts;
 mod health;
+mod held;
 mod hidden;
 mod kubernetes;
 mod members;

@@ -13,9 +13,6 @@ use super::parameters::Fault;
 use super::routes::json;
 use super::{Console, parameters};
 
-/// What may be told.
-pub(super) const KINDS: [&str; 2] = ["status", "change"];
-
 /// How often it is told whether all is well.
 const EVERY: Duration = Duration::from_secs(1);
 

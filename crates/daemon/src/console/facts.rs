@@ -6,17 +6,18 @@ use portolan_console::{
     Facts, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream, ZoneFacts,
 };
 use portolan_docker::{Reason, Witness};
-use portolan_proto::{Name, Rcode, Rtype};
+use portolan_proto::{Rcode, Rtype};
 use portolan_server::{Ending, Inquiry, LocalEnd, Trace};
 use portolan_table::{Explanation, Figures, LayerId, Source, Survey};
 
+use super::held::{Held, held};
 use super::members::is_away;
 use super::owner::owner;
 use super::records::shown;
 use super::search::around;
 use super::upstreams::failure;
 use super::witnesses::Witnesses;
-use super::{Shared, hidden, kubernetes, plain, since, zones};
+use super::{Shared, kubernetes, plain, since, zones};
 use crate::at_work::{BlockAtWork, Layout};
 
 /// What was gathered about a question.
@@ -31,19 +32,6 @@ pub(super) struct Gathered {
     pub(super) layout: Arc<Layout>,
     /// Whether an engine or a file did not tell in time.
     is_incomplete: bool,
-}
-
-/// A row of the table, and whose it is.
-#[derive(Clone, Debug)]
-pub(super) struct Held {
-    /// The name that has it.
-    pub(super) name: Name,
-    /// The row.
-    pub(super) row: Explanation,
-    /// Who says so.
-    pub(super) owner: Owner,
-    /// Why the block does not answer with it.
-    pub(super) reason: Option<&'static str>,
 }
 
 /// What is looked at for one question.
@@ -421,43 +409,4 @@ impl Gathering<'_> {
             facts.docker_away = away.filter(|_| has_siblings).map(since);
         }
     }
-}
-
-/// What the table has of the name that is asked about, or of the wildcard that answers.
-async fn held(
-    shared: &Shared,
-    trace: &Trace,
-    block: Option<&BlockAtWork>,
-    host: &str,
-) -> Vec<Held> {
-    let all = async |name: &Name| -> Vec<Held> {
-        let rows = shared.builder.explain(name.clone()).await;
-        let rows = rows.unwrap_or_default();
-        rows.iter()
-            .map(|row| Held {
-                name: name.clone(),
-                owner: owner(&row.source, host),
-                reason: block.and_then(|block| hidden::in_block(block, name, row, &rows)),
-                row: row.clone(),
-            })
-            .collect()
-    };
-    let mut rows = all(&trace.asked).await;
-    let decider = trace.local.decider;
-    let has_own = rows.iter().any(|held| Some(held.row.layer) == decider);
-    if trace.local.end.is_none() || has_own {
-        return rows;
-    }
-    let mut above = trace.asked.parent();
-    while let Some(name) = above {
-        if let Some(wildcard) = name.wildcard_child() {
-            let found = all(&wildcard).await;
-            if found.iter().any(|held| Some(held.row.layer) == decider) {
-                rows.extend(found);
-                return rows;
-            }
-        }
-        above = name.parent();
-    }
-    rows
 }

@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use portolan_console::{Filter, Part};
 use portolan_proto::{Name, Rtype};
 
-use super::events::KINDS;
 use crate::url::unescaped;
 
 /// What is wrong with a query.
@@ -41,6 +40,9 @@ const MAX_LIMIT: usize = 1_000;
 
 /// Longest value of a parameter, in octets: the longest name, each octet escaped.
 const MAX_VALUE: usize = 1_100;
+
+/// The kinds of events that may be asked for.
+const KINDS: [&str; 2] = ["status", "change"];
 
 // === impl Fault ===
 

@@ -6,7 +6,8 @@ use portolan_proto::Rtype;
 use portolan_server::{Trace, Word};
 use portolan_table::LayerId;
 
-use super::facts::{Gathered, Held};
+use super::facts::Gathered;
+use super::held::Held;
 use super::records::{row_of, shown};
 use super::upstreams::answers;
 use crate::at_work::BlockAtWork;

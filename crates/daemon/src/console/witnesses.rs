@@ -13,7 +13,7 @@ use portolan_table::{Explanation, LayerId, Source};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::facts::Held;
+use super::held::Held;
 use crate::at_work::{BlockAtWork, Layout};
 use crate::source::Tellers;
 
