@@ -54,9 +54,8 @@ use self::sharing::PortSharing;
 
 pub use self::address::AddressError;
 pub use self::readers::Readers;
-pub use self::route::{Access, Handler, Method, Request, Response, Route};
+pub use self::route::{Access, Event, Handler, Method, Request, Response, Route};
 pub use self::socket::SOCKETS;
-pub use self::streams::Event;
 
 /// The admin endpoints of the process.
 #[derive(Debug)]

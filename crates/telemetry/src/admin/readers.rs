@@ -17,8 +17,7 @@ use axum::response::{IntoResponse as _, Response};
 use subtle::ConstantTimeEq as _;
 
 use super::connection::Ends;
-use super::route::problem;
-use super::routes::is_api;
+use super::route::{is_api, problem};
 
 /// Who may read what is not for everybody.
 #[derive(Clone)]

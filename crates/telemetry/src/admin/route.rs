@@ -12,7 +12,6 @@ use axum::response::IntoResponse;
 use tokio::sync::mpsc;
 
 use super::Serves;
-use super::streams::Event;
 
 /// A path, who may ask for it, and what answers there.
 #[derive(Clone, Debug)]
@@ -107,6 +106,17 @@ pub enum Response {
     Page(String),
     /// A part of a page, and its media type.
     Asset(&'static str, &'static str),
+}
+
+/// Something that has happened.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// What kind of thing.
+    pub kind: &'static str,
+    /// Tells the client where to go on if the line breaks.
+    pub id: Option<u64>,
+    /// What there is to tell, in JSON.
+    pub data: String,
 }
 
 /// Makes the response to a request.
@@ -208,6 +218,11 @@ impl IntoResponse for Response {
             Self::Asset(kind, text) => ([(CONTENT_TYPE, kind)], text).into_response(),
         }
     }
+}
+
+/// Whether a path is for programs, which are told in JSON what is wrong.
+pub(super) fn is_api(path: &str) -> bool {
+    path.starts_with("/api/")
 }
 
 /// What is wrong with a request, for programs (RFC 9457).

@@ -19,7 +19,7 @@ use crate::readiness::{Readiness, Status};
 
 use super::connection::{Client, Ends};
 use super::readers::{PRECAUTIONS, Readers, Refusal};
-use super::route::{Request, problem};
+use super::route::{Request, is_api, problem};
 use super::streams::Streams;
 use super::{Access, Method, Response as Told, Route, Serves, Services};
 
@@ -96,11 +96,6 @@ async fn nothing(uri: Uri) -> Response {
         true => problem(StatusCode::NOT_FOUND, "there is no such path", None),
         false => StatusCode::NOT_FOUND.into_response(),
     }
-}
-
-/// Whether a path is for programs, which are told in JSON what is wrong.
-pub(super) fn is_api(path: &str) -> bool {
-    path.starts_with("/api/")
 }
 
 /// Checks whether a client may ask, by where it is and by the fields of its request.

@@ -13,18 +13,7 @@ use futures_util::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::route::problem;
-
-/// Something that has happened.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
-    /// What kind of thing.
-    pub kind: &'static str,
-    /// Tells the client where to go on if the line breaks.
-    pub id: Option<u64>,
-    /// What there is to tell, in JSON.
-    pub data: String,
-}
+use super::route::{Event, problem};
 
 /// The streams of a listener, as one of its connections sees them.
 #[derive(Clone, Debug)]
