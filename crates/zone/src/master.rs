@@ -4,6 +4,7 @@
 //! A file is taken whole or not at all. What it includes is handed in by whoever
 //! calls; nothing here reads a disk.
 
+mod cursor;
 mod data;
 mod entry;
 mod fault;
@@ -315,7 +316,7 @@ impl Reader<'_, '_> {
         if is_meta(rtype) {
             return Err((token.place, Fault::NoData(rtype)));
         }
-        let rdata = data::Data::read(rtype, rest, &scope.origin, token.place)?;
+        let rdata = cursor::Data::read(rtype, rest, &scope.origin, token.place)?;
         if let (Rtype::CNAME | Rtype::NS | Rtype::MX | Rtype::SRV, Some(target)) =
             (rtype, rest.last())
         {

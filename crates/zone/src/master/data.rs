@@ -4,36 +4,23 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
 use data_encoding::BASE32HEX_NOPAD;
-use data_encoding::HEXLOWER_PERMISSIVE;
 use portolan_proto::Rtype;
 use portolan_text::base64;
 
 use super::Fault;
 use super::Place;
+use super::cursor::Data;
+use super::cursor::hex;
 use super::entry::Token;
 use super::mnemonic::algorithm;
 use super::mnemonic::certificate;
 use super::mnemonic::rtype_of;
-use super::name::read_name;
 use super::name::unescape;
 use super::service;
 use super::special;
 use super::time;
 use crate::fields;
 use crate::fields::Field;
-
-/// Reads the words of the data of one record.
-#[derive(Debug)]
-pub(crate) struct Data<'e, 't> {
-    /// The words that are not read yet.
-    tokens: &'e [Token<'t>],
-    /// What follows a name without a final dot.
-    origin: &'e [u8],
-    /// Where the last word that was read begins.
-    place: Place,
-    /// The data so far.
-    pub(crate) out: Vec<u8>,
-}
 
 // === impl Data ===
 
@@ -175,37 +162,6 @@ impl<'e, 't> Data<'e, 't> {
         Ok(())
     }
 
-    /// The next word; `expected` is what is missing if there is none.
-    pub(crate) fn next(&mut self, expected: &'static str) -> Result<Token<'t>, Fault> {
-        let (token, rest) = self.tokens.split_first().ok_or(Fault::Missing(expected))?;
-        self.tokens = rest;
-        self.place = token.place;
-        Ok(*token)
-    }
-
-    /// The next word, if there is one, without reading it.
-    pub(crate) fn peek(&self) -> Option<&Token<'t>> {
-        self.tokens.first()
-    }
-
-    /// Reads a word as what it stands for.
-    pub(crate) fn word<T>(
-        &mut self,
-        expected: &'static str,
-        read: impl Fn(&str) -> Option<T>,
-    ) -> Result<T, Fault> {
-        let token = self.next(expected)?;
-        read(token.ascii()).ok_or_else(|| Fault::Expected(expected, token.shown()))
-    }
-
-    /// Reads a number.
-    pub(crate) fn number<T: std::str::FromStr>(
-        &mut self,
-        expected: &'static str,
-    ) -> Result<T, Fault> {
-        self.word(expected, time::number)
-    }
-
     /// Reads a number of two octets.
     fn short(&mut self) -> Result<(), Fault> {
         let number: u16 = self.number("a number up to 65535")?;
@@ -224,12 +180,6 @@ impl<'e, 't> Data<'e, 't> {
         Ok(())
     }
 
-    /// Reads a domain name.
-    pub(crate) fn name(&mut self) -> Result<(), Fault> {
-        let token = self.next("a domain name")?;
-        read_name(&token, self.origin, &mut self.out)
-    }
-
     /// Reads a character string. One that is too long becomes several, if there may
     /// be: keys of DKIM are published so, and are read as one (RFC 6376 §3.6.2.2).
     fn text(&mut self, may_be_several: bool) -> Result<(), Fault> {
@@ -245,14 +195,6 @@ impl<'e, 't> Data<'e, 't> {
             .try_for_each(|part| self.with_length(part))
     }
 
-    /// Appends octets behind their length.
-    pub(crate) fn with_length(&mut self, octets: &[u8]) -> Result<(), Fault> {
-        let length = u8::try_from(octets.len()).map_err(|_| Fault::LongText)?;
-        self.out.push(length);
-        self.out.extend_from_slice(octets);
-        Ok(())
-    }
-
     /// Appends hexadecimal digits up to the end. There have to be some, if something is
     /// `expected`.
     fn hex(&mut self, expected: &'static str) -> Result<(), Fault> {
@@ -261,19 +203,6 @@ impl<'e, 't> Data<'e, 't> {
             hex(&text).ok_or_else(|| Fault::Expected("hexadecimal digits", shown(&text)))?;
         self.out.extend_from_slice(&octets);
         Ok(())
-    }
-
-    /// All words that are left, as one. There has to be one, if something is
-    /// `expected`.
-    pub(crate) fn joined(&mut self, expected: &'static str) -> Result<String, Fault> {
-        let mut text = String::new();
-        while !self.tokens.is_empty() {
-            text.push_str(self.next(expected)?.ascii());
-        }
-        match text.is_empty() && !expected.is_empty() {
-            true => Err(Fault::Missing(expected)),
-            false => Ok(text),
-        }
     }
 
     /// Reads the types that a name has.
@@ -311,11 +240,6 @@ fn write_types(mut types: Vec<Rtype>, out: &mut Vec<u8>) {
         }
         out.extend_from_slice(bits.get(..length).unwrap_or_default());
     }
-}
-
-/// The octets of hexadecimal digits.
-pub(crate) fn hex(text: &str) -> Option<Vec<u8>> {
-    HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }
 
 /// The octets of groups of hexadecimal digits that are equally long, as many as

@@ -7,7 +7,7 @@ use std::net::Ipv6Addr;
 use portolan_text::base64;
 
 use super::Fault;
-use super::data::Data;
+use super::cursor::Data;
 use super::name::Octet;
 use super::name::unescape;
 use super::time;

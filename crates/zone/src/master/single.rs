@@ -5,7 +5,7 @@ use portolan_proto::Name;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Section;
 
-use super::data::Data;
+use super::cursor::Data;
 use super::entry::Entries;
 use super::entry::Entry;
 use super::fault::Fault;

@@ -8,8 +8,8 @@ use portolan_proto::Rtype;
 use portolan_text::base64;
 
 use super::Fault;
-use super::data::Data;
-use super::data::hex;
+use super::cursor::Data;
+use super::cursor::hex;
 use super::time;
 
 /// Reads the data of a type whose form is its own.
