@@ -19,6 +19,7 @@ use crate::misfiled;
 use crate::position::Located;
 use crate::position::Position;
 use crate::scope::Scope;
+use crate::suggestion::suggestion;
 use crate::token::Directive;
 use crate::token::RawBlock;
 use crate::words::is_true;
@@ -161,7 +162,7 @@ fn unknown(name: &str, before: &[Directive]) -> String {
         return format!("Unknown directive '{name}': {home}");
     }
     let known = catalog::directive_names().into_iter().chain(["import"]);
-    let suggestion = catalog::suggestion(name, known);
+    let suggestion = suggestion(name, known);
     format!("Unknown directive '{name}'{suggestion}")
 }
 

@@ -15,21 +15,18 @@ use std::sync::Arc;
 
 use crate::config::Config;
 use crate::convert::group::Group;
+use crate::convert::group::comparable;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Errors;
 use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
-use crate::directive::bind::Bind;
-use crate::directive::bind::BindTarget;
 use crate::directive::console;
-use crate::directive::view;
 use crate::habits;
 use crate::load::Loaded;
 use crate::load::Options;
 use crate::load::load_corefile;
 use crate::load::load_toml;
 use crate::parser;
-use crate::position::Located;
 use crate::position::Position;
 use crate::proxy;
 use crate::token::RawBlock;
@@ -142,43 +139,6 @@ fn is_equal(one: &Config, other: &Config) -> bool {
         && one.console == other.console
         && one.wan_address == other.wan_address
         && blocks(one) == blocks(other)
-}
-
-/// A server block without what two forms say in different places, and mean alike.
-fn comparable(block: &ServerBlock) -> ServerBlock {
-    let mut block = block.clone();
-    if let Some(bind) = together(&block.bind) {
-        block.bind = vec![bind];
-    }
-    if let Some(view) = &mut block.view
-        && let [first, others @ ..] = &*view.conditions
-    {
-        let join = |all: String, one: &String| view::together([all.as_str(), one]);
-        view.value.conditions = vec![others.iter().fold(first.clone(), join)];
-    }
-    block
-}
-
-/// Addresses that several directives list as one directive lists them; none if what one of
-/// them leaves out may be an address of another one.
-fn together(written: &[Located<Bind>]) -> Option<Located<Bind>> {
-    let mut all = written.first()?.clone();
-    all.value = Bind {
-        addresses: written
-            .iter()
-            .flat_map(|bind| bind.addresses.clone())
-            .collect(),
-        except: written
-            .iter()
-            .flat_map(|bind| bind.except.clone())
-            .collect(),
-    };
-    let is_clear = |bind: &Located<Bind>, out: &BindTarget| {
-        let is_other = |own: &BindTarget| matches!(own, BindTarget::Address { .. }) && own != out;
-        bind.except.contains(out) || bind.addresses.iter().all(is_other)
-    };
-    let is_same = |bind| all.except.iter().all(|out| is_clear(bind, out));
-    written.iter().all(is_same).then_some(all.clone())
 }
 
 /// The blocks as they are read: without commas in lists, and with today's names.

@@ -11,6 +11,7 @@ use crate::diagnostic::Sink;
 use crate::misfiled::FENCE;
 use crate::misfiled::is_fence;
 use crate::position::Located;
+use crate::suggestion::suggestion;
 use crate::token::Token;
 use crate::zone::ZoneText;
 use crate::zone::expand;
@@ -140,7 +141,7 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
             "'{scheme}://' server blocks are not supported yet (only dns, tls, https and quic)"
         ));
     }
-    let suggestion = catalog::suggestion(&lower, ["dns", "tls", "https", "quic"]);
+    let suggestion = suggestion(&lower, ["dns", "tls", "https", "quic"]);
     Err(format!(
         "unknown scheme '{scheme}://'{suggestion}: a key is [dns://|tls://|https://|quic://]zone[:port]"
     ))

@@ -42,6 +42,7 @@ mod proxy;
 mod scope;
 mod size;
 mod stage;
+mod suggestion;
 mod token;
 mod toml;
 mod words;

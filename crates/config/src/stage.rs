@@ -22,6 +22,7 @@ use crate::directive::fallthrough::Fallthrough;
 use crate::directive::forward::Forward;
 use crate::position::Located;
 use crate::position::Position;
+use crate::zone::list;
 
 /// One stage of a server block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -423,15 +424,6 @@ fn reached(name: &'static str, position: &Position, note: String) -> StageInfo {
 fn has_traefik(block: &ServerBlock) -> bool {
     let traefik = block.traefik_externals.as_ref();
     traefik.is_some_and(|traefik| traefik.enabled)
-}
-
-/// Zones as text.
-pub(crate) fn list(zones: &[Name]) -> String {
-    zones
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(" ")
 }
 
 #[cfg(test)]

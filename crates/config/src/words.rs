@@ -11,6 +11,7 @@ use crate::directive::form_of;
 use crate::duration::SignedDuration;
 use crate::form::Form;
 use crate::size;
+use crate::suggestion::suggestion;
 use crate::token::Directive;
 use crate::token::Property;
 use crate::token::Token;
@@ -197,7 +198,7 @@ impl<'a> Words<'a> {
     pub(crate) fn unknown_property(&self) -> ConfigError {
         let word = &self.current.text;
         let known = form_of(self.plugin).into_iter();
-        let mut suggestion = catalog::suggestion(word, known.flat_map(Form::property_names));
+        let mut suggestion = suggestion(word, known.flat_map(Form::property_names));
         if suggestion.is_empty() && catalog::is_directive(word) {
             suggestion = format!(" (a directive: is the block of '{}' closed?)", self.plugin);
         }

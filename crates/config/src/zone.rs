@@ -138,6 +138,15 @@ fn reverse_zones(range: IpNet) -> Vec<Name> {
         .collect()
 }
 
+/// Zones as text.
+pub(crate) fn list(zones: &[Name]) -> String {
+    zones
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
 /// Whether a zone follows the preferred syntax of RFC 1035 §2.3.1, or is one
 /// that need not: the root, or a reverse zone.
 pub(crate) fn is_preferred_syntax(zone: &Name) -> bool {

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use crate::build::build;
-use crate::convert::comparable;
 use crate::convert::table;
 use crate::convert::table::Repeated;
 use crate::convert::toml;
@@ -15,13 +14,17 @@ use crate::convert::toml::Server;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
+use crate::directive::bind::Bind;
+use crate::directive::bind::BindTarget;
 use crate::directive::form_of;
 use crate::directive::root;
+use crate::directive::view;
 use crate::form::Form;
 use crate::form::Shape;
 use crate::habits;
 use crate::key::DEFAULT_PORT;
 use crate::load::Options;
+use crate::position::Located;
 use crate::token::Directive;
 use crate::token::RawBlock;
 
@@ -192,4 +195,41 @@ fn together(written: &[&Directive]) -> Option<Directive> {
         }
     }
     Some(all)
+}
+
+/// A server block without what two forms say in different places, and mean alike.
+pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
+    let mut block = block.clone();
+    if let Some(bind) = one_bind(&block.bind) {
+        block.bind = vec![bind];
+    }
+    if let Some(view) = &mut block.view
+        && let [first, others @ ..] = &*view.conditions
+    {
+        let join = |all: String, one: &String| view::together([all.as_str(), one]);
+        view.value.conditions = vec![others.iter().fold(first.clone(), join)];
+    }
+    block
+}
+
+/// Addresses that several directives list as one directive lists them; none if what one of
+/// them leaves out may be an address of another one.
+fn one_bind(written: &[Located<Bind>]) -> Option<Located<Bind>> {
+    let mut all = written.first()?.clone();
+    all.value = Bind {
+        addresses: written
+            .iter()
+            .flat_map(|bind| bind.addresses.clone())
+            .collect(),
+        except: written
+            .iter()
+            .flat_map(|bind| bind.except.clone())
+            .collect(),
+    };
+    let is_clear = |bind: &Located<Bind>, out: &BindTarget| {
+        let is_other = |own: &BindTarget| matches!(own, BindTarget::Address { .. }) && own != out;
+        bind.except.contains(out) || bind.addresses.iter().all(is_other)
+    };
+    let is_same = |bind| all.except.iter().all(|out| is_clear(bind, out));
+    written.iter().all(is_same).then_some(all.clone())
 }

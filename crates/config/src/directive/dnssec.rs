@@ -12,9 +12,9 @@ use crate::form::Part;
 use crate::form::Property;
 use crate::position::Located;
 use crate::scope::Scope;
-use crate::stage::list;
 use crate::token::Directive;
 use crate::words::Words;
+use crate::zone::list;
 
 /// How it is written.
 pub(crate) const FORM: Form = Form::new("dnssec [ZONES...]")

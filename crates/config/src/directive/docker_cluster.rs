@@ -76,10 +76,10 @@ pub(crate) const FORM: Form = Form::new("docker-cluster").properties(&[
 pub(crate) use check::check_together;
 pub(crate) use check::warn_of_foreign_names;
 pub use cluster::Cluster;
-pub use cluster::ClusterAddress;
-pub use cluster::ClusterSeed;
 pub(crate) use environment::host_of_environment;
 pub use secret::ClusterSecret;
+pub use values::ClusterAddress;
+pub use values::ClusterSeed;
 
 /// Names from the labels of containers.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,6 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-use crate::catalog;
 use crate::diagnostic::ConfigError;
 use crate::directive::fallthrough;
 use crate::directive::fallthrough::Fallthrough;
@@ -21,6 +20,7 @@ use crate::form::Part;
 use crate::form::Property;
 use crate::position::Located;
 use crate::scope::Scope;
+use crate::suggestion::suggestion;
 use crate::token::Directive;
 use crate::token::Token;
 use crate::words::Words;
@@ -218,7 +218,7 @@ fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
     let first = words.current();
     let rest = words.rest();
     if !is_address(&first.text) {
-        let suggestion = catalog::suggestion(&first.text, FORM.property_names());
+        let suggestion = suggestion(&first.text, FORM.property_names());
         scope.sink.warn(
             &first.position,
             format!(

@@ -7,7 +7,6 @@ use portolan_proto::Name;
 use portolan_target::Target;
 use portolan_text::{Selector, SelectorError};
 
-use crate::catalog;
 use crate::diagnostic::{ConfigError, Sink};
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::read_ttl;
@@ -15,6 +14,7 @@ use crate::directive::fallthrough::Fallthrough;
 use crate::form::{Form, Part, Property, Shape};
 use crate::position::Located;
 use crate::scope::Scope;
+use crate::suggestion::suggestion;
 use crate::token::{Directive, Token};
 use crate::words::Words;
 
@@ -223,7 +223,7 @@ fn read_kinds(
                 "'VirtualServer' is not read: give its names an Ingress or a DNSEndpoint",
             ),
             None => {
-                let nearest = catalog::suggestion(word, KINDS);
+                let nearest = suggestion(word, KINDS);
                 let message = format!(
                     "unknown resource '{word}'{nearest}: write any of {}",
                     KINDS.join(" ")

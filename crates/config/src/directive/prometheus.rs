@@ -1,13 +1,13 @@
 //! `prometheus`: an HTTP endpoint with the metrics.
 
 use crate::address::ListenAddress;
-use crate::catalog;
 use crate::directive::health::read_address;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
 use crate::position::Located;
 use crate::scope::Scope;
+use crate::suggestion::suggestion;
 use crate::token::Directive;
 use crate::words::Words;
 
@@ -54,7 +54,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         }
         "tls" => Err(words.error("metrics over TLS are not supported yet")),
         other => {
-            let suggestion = catalog::suggestion(other, ["runtime_metrics"]);
+            let suggestion = suggestion(other, ["runtime_metrics"]);
             Err(words.error(format!("unknown option: {other}{suggestion}")))
         }
     });

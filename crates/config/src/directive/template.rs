@@ -17,10 +17,10 @@ use crate::form::Shape;
 use crate::pattern;
 use crate::position::Located;
 use crate::scope::Scope;
-use crate::stage::list;
 use crate::token::Directive;
 use crate::token::Token;
 use crate::words::Words;
+use crate::zone::list;
 
 /// How it is written.
 pub(crate) const FORM: Form = Form::new("template CLASS TYPE [ZONES...]")

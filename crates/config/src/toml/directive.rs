@@ -3,13 +3,13 @@
 use toml::de::DeTable;
 use toml::de::DeValue;
 
-use crate::catalog;
 use crate::form::Form;
 use crate::form::Missing;
 use crate::form::Part;
 use crate::form::PartWord;
 use crate::form::Property;
 use crate::form::Value;
+use crate::suggestion::suggestion;
 use crate::token::Directive;
 use crate::token::Property as Line;
 use crate::token::Token;
@@ -104,7 +104,7 @@ fn unknown(name: &str, known: &[String]) -> String {
         .map(|known| known.split('.').next().unwrap_or(known))
         .collect();
     known.dedup();
-    let suggestion = catalog::suggestion(name, known.iter().copied());
+    let suggestion = suggestion(name, known.iter().copied());
     if suggestion.is_empty() {
         let known = known.join("`, `");
         return match known.as_str() {
@@ -322,7 +322,7 @@ mod tests {
                 });
             let parts = parts.map(|part| part.key.to_owned());
             let keys = match form.shape {
-                Shape::Arguments => crate::toml::server::keys(),
+                Shape::Arguments => crate::toml::shape::keys(),
                 _ => keys(form),
             };
             for key in keys.into_iter().chain(parts) {

@@ -23,7 +23,7 @@ pub(super) fn block(node: &Node<'_>, source: &mut Source<'_>) -> Option<RawBlock
         source.refuse(node, "a table");
         return None;
     };
-    directive::check_keys(&keys(), server, source);
+    directive::check_keys(&shape::keys(), server, source);
     let mut directives = Vec::new();
     for form in FORMS {
         if form.shape == Shape::Arguments {
@@ -144,17 +144,4 @@ fn zones(server: &DeTable<'_>, source: &mut Source<'_>) -> Option<Vec<Token>> {
         zone.literal = false;
     }
     Some(zones)
-}
-
-/// The keys that a server may have.
-pub(super) fn keys() -> Vec<String> {
-    let mut keys = vec!["zones".to_owned(), "port".to_owned()];
-    for form in FORMS.iter().filter(|form| form.shape != Shape::Process) {
-        keys.push(form.name().to_owned());
-        if form.shape == Shape::Arguments {
-            let properties = form.properties.iter();
-            keys.extend(properties.map(|property| format!("{}-{}", form.name(), property.name())));
-        }
-    }
-    keys
 }

@@ -3,13 +3,13 @@
 
 use toml::de::DeValue;
 
+use crate::directive::FORMS;
 use crate::directive::form_of;
 use crate::form::Form;
 use crate::form::Missing;
 use crate::form::PartWord;
 use crate::form::Shape;
 use crate::form::Value;
-use crate::toml::server;
 use crate::toml::source::Node;
 use crate::toml::source::Source;
 
@@ -58,7 +58,7 @@ pub(super) fn explain_tables(form: &Form, node: &Node<'_>, at: usize, source: &m
 /// Says where a key belongs that stands outside of any server.
 pub(super) fn explain_key(name: &str, node: &Node<'_>, at: usize, source: &mut Source<'_>) {
     let is_table = node.get_ref().is_table() || node.get_ref().is_array();
-    let message = if !server::keys().iter().any(|key| key == name) {
+    let message = if !keys().iter().any(|key| key == name) {
         format!("unknown field `{name}`, expected `server`, `console` or `reload`")
     } else if is_table && is_heading(source, at) {
         let (open, close) = match form_of(name).map(|form| form.shape) {
@@ -70,6 +70,19 @@ pub(super) fn explain_key(name: &str, node: &Node<'_>, at: usize, source: &mut S
         format!("'{name}' belongs to a server: write it below [[server]]")
     };
     source.error(at, message);
+}
+
+/// The keys that a server may have.
+pub(super) fn keys() -> Vec<String> {
+    let mut keys = vec!["zones".to_owned(), "port".to_owned()];
+    for form in FORMS.iter().filter(|form| form.shape != Shape::Process) {
+        keys.push(form.name().to_owned());
+        if form.shape == Shape::Arguments {
+            let properties = form.properties.iter();
+            keys.extend(properties.map(|property| format!("{}-{}", form.name(), property.name())));
+        }
+    }
+    keys
 }
 
 /// The key of a directive that a list without a key probably is.

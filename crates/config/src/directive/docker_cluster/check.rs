@@ -14,7 +14,7 @@ use crate::directive::docker_cluster::cluster::Cluster;
 use crate::position::Located;
 use crate::position::Position;
 use crate::scope::Scope;
-use crate::stage::list;
+use crate::zone::list;
 
 /// Checks one cluster.
 pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluster) {

@@ -7,10 +7,12 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-use crate::address::split_host_port;
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::secret::ClusterSecret;
 use crate::directive::docker_cluster::values;
+use crate::directive::docker_cluster::values::ClusterAddress;
+use crate::directive::docker_cluster::values::ClusterSeed;
+use crate::directive::docker_cluster::values::DISCOVERY_PORT;
 use crate::token::Token;
 use crate::words::Words;
 use crate::words::is_true;
@@ -52,24 +54,6 @@ pub struct Cluster {
     pub secrets: Vec<ClusterSecret>,
 }
 
-/// A member to join.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ClusterSeed {
-    /// Address or host name.
-    pub host: String,
-    /// Port; `None` for the cluster's own.
-    pub port: Option<u16>,
-}
-
-/// An address that others reach this member by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ClusterAddress {
-    /// The address; not unspecified, multicast or broadcast.
-    pub address: IpAddr,
-    /// Port; `None` for the cluster's own.
-    pub port: Option<u16>,
-}
-
 // === impl Cluster ===
 
 impl Default for Cluster {
@@ -91,47 +75,6 @@ impl Default for Cluster {
             secrets: Vec::new(),
         }
     }
-}
-
-// === impl ClusterSeed ===
-
-impl ClusterSeed {
-    /// Reads `host`, `host:port` or `[v6]:port`.
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        if text.parse::<IpAddr>().is_ok() {
-            return Some(Self {
-                host: text.to_owned(),
-                port: None,
-            });
-        }
-        let (host, port) = match split_host_port(text) {
-            Ok((host, port)) if port.bytes().all(|octet| octet.is_ascii_digit()) => {
-                (host, Some(port.parse().ok().filter(|port| *port > 0)?))
-            }
-            Ok(_) => return None,
-            Err(_) => (text, None),
-        };
-        let is_host = host.parse::<IpAddr>().is_ok() || is_host_name(host);
-        is_host.then(|| Self {
-            host: host.to_owned(),
-            port,
-        })
-    }
-}
-
-/// Whether a text may be the name of a host (RFC 1123 section 2.1), or one with
-/// underscores, as container names have them. One that ends in a number is a
-/// mistyped address.
-fn is_host_name(text: &str) -> bool {
-    let text = text.strip_suffix('.').unwrap_or(text);
-    let is_inner = |octet: u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
-    let is_label = |label: &str| {
-        let hyphen = label.starts_with('-') || label.ends_with('-');
-        (1..=63).contains(&label.len()) && !hyphen && label.bytes().all(is_inner)
-    };
-    let last = text.rsplit('.').next().unwrap_or_default();
-    let is_number = !last.is_empty() && last.bytes().all(|octet| octet.is_ascii_digit());
-    text.len() <= 253 && !is_number && text.split('.').all(is_label)
 }
 
 /// Reads a `cluster_…` property, or refuses one that nobody knows.
@@ -207,6 +150,3 @@ fn read_list<T>(
     }
     Ok(items)
 }
-
-/// The port of discovery where none is given.
-pub(super) const DISCOVERY_PORT: u16 = 8889;

@@ -6,10 +6,10 @@ use portolan_text::Pattern;
 use portolan_text::Placeholder;
 use portolan_text::Selector;
 
-use crate::catalog::suggestion;
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::DockerCluster;
 use crate::scope::Scope;
+use crate::suggestion::suggestion;
 use crate::token::Token;
 use crate::words::Words;
 
