@@ -296,7 +296,7 @@ pub(crate) fn setup(
     }
     let position = &first.name.position;
     environment::apply(scope, position, &mut docker);
-    secret::apply(scope, position, secret_file.as_ref(), &mut docker.cluster);
+    docker.cluster.secrets = secret::find(scope, position, secret_file.as_ref());
     check::check(scope, position, &docker.cluster);
     Some(Located::new(docker, position))
 }

@@ -7,7 +7,6 @@ use std::io;
 use std::io::Read as _;
 use std::path::Path;
 
-use crate::directive::docker_cluster::cluster::Cluster;
 use crate::position::Position;
 use crate::scope::Scope;
 use crate::token::Token;
@@ -133,13 +132,12 @@ impl fmt::Debug for ClusterSecret {
 }
 
 /// Finds the secrets: in the environment, else in the file that the
-/// configuration names.
-pub(super) fn apply(
+/// configuration names. There are none after a mistake.
+pub(super) fn find(
     scope: &mut Scope<'_>,
     position: &Position,
     file: Option<&Token>,
-    into: &mut Cluster,
-) {
+) -> Vec<ClusterSecret> {
     let variables = (
         scope.variable("CLUSTER_SECRET"),
         scope.variable("CLUSTER_SECRET_FILE"),
@@ -154,7 +152,7 @@ pub(super) fn apply(
         ((None, None), Some(token)) => {
             (&token.position, of_file("cluster_secret_file", &token.text))
         }
-        ((None, None), None) => return,
+        ((None, None), None) => return Vec::new(),
     };
     match secrets {
         Ok(secrets) => {
@@ -165,9 +163,12 @@ pub(super) fn apply(
                      the secret alone do not understand this one; save the file without the mark",
                 );
             }
-            into.secrets = secrets;
+            secrets
         }
-        Err(message) => scope.error_in(place, message),
+        Err(message) => {
+            scope.error_in(place, message);
+            Vec::new()
+        }
     }
 }
 
