@@ -1,6 +1,7 @@
 //! Server blocks as written to server blocks as meant.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use portolan_proto::Name;
 
@@ -15,14 +16,21 @@ use crate::directive::root;
 use crate::directive::zone;
 use crate::env::Env;
 use crate::key;
+use crate::key::Key;
+use crate::key::root_key;
 use crate::misfiled;
+use crate::misfiled::FENCE;
+use crate::misfiled::is_fence;
 use crate::position::Located;
 use crate::position::Position;
-use crate::scope::Scope;
+use crate::scope::Setup;
 use crate::suggestion::suggestion;
 use crate::token::Directive;
 use crate::token::RawBlock;
+use crate::token::Token;
 use crate::words::is_true;
+use crate::zone::ZoneText;
+use crate::zone::is_preferred_syntax;
 
 /// Gives a server block its meaning. Mistakes are noted; the result counts
 /// only if there were none.
@@ -35,12 +43,17 @@ pub(crate) fn build(
     let keys: Vec<_> = raw
         .keys
         .iter()
-        .filter_map(|token| key::read(token, default_port, sink))
+        .filter_map(|token| {
+            let key = key::read(token, default_port, sink)?;
+            warn_about(token, &key, sink);
+            Some(key)
+        })
         .collect();
     let zones: Vec<Name> = keys.iter().flat_map(|key| key.zones.clone()).collect();
     let mut setup = Setup {
         raw,
         zones: &zones,
+        root: root::of(&raw.directives),
         env,
         sink,
     };
@@ -52,6 +65,50 @@ pub(crate) fn build(
     Located::new(block, &raw.position)
 }
 
+/// Says what is legal in a key and probably a mistake.
+fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
+    let zone = ZoneText::split(&token.text).map_or("", |parts| parts.zone);
+    // `version.bind` has its zone there; the directive has no port.
+    let is_of_chaos = zone == "bind" && token.text != zone;
+    if catalog::is_directive(zone) && !is_of_chaos {
+        sink.warn(
+            &token.position,
+            format!(
+                "'{zone}' is the name of a directive but stands where a zone is expected: \
+                 it is served as the zone '{zone}.'"
+            ),
+        );
+    }
+    if let Ok(address) = zone.parse::<Ipv4Addr>() {
+        let mut message = format!(
+            "'{zone}' is served as the zone '{zone}.': to listen there, write '{}'",
+            root_key(key.scheme, key.port)
+        );
+        if !address.is_unspecified() {
+            message.push_str(&format!(
+                " and in the block 'bind {zone}'; the reverse zone is '{zone}/32'"
+            ));
+        }
+        sink.warn(&token.position, message);
+    }
+    if zone == "*" {
+        let message = format!(
+            "'*' holds no name but itself: write '{}', which holds all names",
+            root_key(key.scheme, key.port)
+        );
+        sink.warn(&token.position, message);
+    }
+    if is_fence(zone) {
+        sink.warn(&token.position, format!("'{zone}': {FENCE}"));
+    }
+    for zone in key.zones.iter().filter(|zone| !is_preferred_syntax(zone)) {
+        sink.warn(
+            &token.position,
+            format!("Domain \"{zone}\" does not follow RFC1035 preferred syntax"),
+        );
+    }
+}
+
 /// Turns on the logs that the variables of Joyride 1 ask for.
 fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
     let asked = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
@@ -60,44 +117,6 @@ fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
     }
     if asked("JOYRIDE_LOG_DEBUG") && block.debug.is_none() {
         block.debug = Some(Located::new((), &raw.position));
-    }
-}
-
-/// What every setup of a block shares.
-pub(crate) struct Setup<'a> {
-    /// The block as written.
-    raw: &'a RawBlock,
-    /// Its zones.
-    zones: &'a [Name],
-    /// The environment.
-    env: Env<'a>,
-    /// Takes what is wrong.
-    sink: &'a mut Sink,
-}
-
-// === impl Setup ===
-
-impl Setup<'_> {
-    /// Runs the setup of one directive over its occurrences.
-    pub(crate) fn run<T>(
-        &mut self,
-        name: &'static str,
-        setup: impl FnOnce(&mut Scope<'_>, &[&Directive]) -> T,
-    ) -> T {
-        let written: Vec<&Directive> = self
-            .raw
-            .directives
-            .iter()
-            .filter(|directive| directive.name.text == name)
-            .collect();
-        let mut scope = Scope {
-            plugin: name,
-            zones: self.zones,
-            root: root::of(&self.raw.directives),
-            env: self.env,
-            sink: &mut *self.sink,
-        };
-        setup(&mut scope, &written)
     }
 }
 

@@ -67,11 +67,11 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_target::Pool;
 
-use crate::build::Setup;
 use crate::form::Form;
 use crate::key::Key;
 use crate::position::Located;
 use crate::position::Position;
+use crate::scope::Setup;
 
 use acl::Acl;
 use auto::ZoneDirectory;

@@ -1,21 +1,16 @@
 //! Keys of server blocks: `[scheme://]zone[:port]`.
 
 use std::net::IpAddr;
-use std::net::Ipv4Addr;
 
 use portolan_proto::Name;
 
-use crate::catalog;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
-use crate::misfiled::FENCE;
-use crate::misfiled::is_fence;
 use crate::position::Located;
 use crate::suggestion::suggestion;
 use crate::token::Token;
 use crate::zone::ZoneText;
 use crate::zone::expand;
-use crate::zone::is_preferred_syntax;
 
 /// What a server block answers for, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +53,6 @@ pub(crate) fn read(token: &Token, default_port: u16, sink: &mut Sink) -> Option<
         ConfigError::parsing(&token.position, message)
     });
     let key = sink.keep(key)?;
-    warn_about(token, &key, sink);
     Some(Located::new(key, &token.position))
 }
 
@@ -99,7 +93,7 @@ fn read_key(text: &str, default_port: u16) -> Result<Key, String> {
 }
 
 /// The key for all names.
-fn root_key(scheme: Scheme, port: u16) -> String {
+pub(crate) fn root_key(scheme: Scheme, port: u16) -> String {
     match scheme {
         Scheme::Dns => format!(".:{port}"),
         _ => format!("{}://.:{port}", scheme.as_str()),
@@ -145,50 +139,6 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
     Err(format!(
         "unknown scheme '{scheme}://'{suggestion}: a key is [dns://|tls://|https://|quic://]zone[:port]"
     ))
-}
-
-/// Says what is legal and probably a mistake.
-fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
-    let zone = ZoneText::split(&token.text).map_or("", |parts| parts.zone);
-    // `version.bind` has its zone there; the directive has no port.
-    let is_of_chaos = zone == "bind" && token.text != zone;
-    if catalog::is_directive(zone) && !is_of_chaos {
-        sink.warn(
-            &token.position,
-            format!(
-                "'{zone}' is the name of a directive but stands where a zone is expected: \
-                 it is served as the zone '{zone}.'"
-            ),
-        );
-    }
-    if let Ok(address) = zone.parse::<Ipv4Addr>() {
-        let mut message = format!(
-            "'{zone}' is served as the zone '{zone}.': to listen there, write '{}'",
-            root_key(key.scheme, key.port)
-        );
-        if !address.is_unspecified() {
-            message.push_str(&format!(
-                " and in the block 'bind {zone}'; the reverse zone is '{zone}/32'"
-            ));
-        }
-        sink.warn(&token.position, message);
-    }
-    if zone == "*" {
-        let message = format!(
-            "'*' holds no name but itself: write '{}', which holds all names",
-            root_key(key.scheme, key.port)
-        );
-        sink.warn(&token.position, message);
-    }
-    if is_fence(zone) {
-        sink.warn(&token.position, format!("'{zone}': {FENCE}"));
-    }
-    for zone in key.zones.iter().filter(|zone| !is_preferred_syntax(zone)) {
-        sink.warn(
-            &token.position,
-            format!("Domain \"{zone}\" does not follow RFC1035 preferred syntax"),
-        );
-    }
 }
 
 /// Schemes CoreDNS has and this server does not serve.

@@ -12,6 +12,7 @@ use crate::env::Env;
 use crate::form::INTO_BRACES;
 use crate::position::Position;
 use crate::token::Directive;
+use crate::token::RawBlock;
 use crate::token::Token;
 use crate::words::Words;
 
@@ -20,6 +21,20 @@ pub(crate) struct Scope<'a> {
     /// The name of the directive.
     pub(crate) plugin: &'static str,
     /// The zones of its server block.
+    pub(crate) zones: &'a [Name],
+    /// Where relative paths begin.
+    pub(crate) root: &'a Path,
+    /// The environment.
+    pub(crate) env: Env<'a>,
+    /// Takes what is wrong.
+    pub(crate) sink: &'a mut Sink,
+}
+
+/// What every setup of a block shares.
+pub(crate) struct Setup<'a> {
+    /// The block as written.
+    pub(crate) raw: &'a RawBlock,
+    /// Its zones.
     pub(crate) zones: &'a [Name],
     /// Where relative paths begin.
     pub(crate) root: &'a Path,
@@ -130,5 +145,31 @@ impl Scope<'_> {
     pub(crate) fn error_in(&mut self, position: &Position, message: impl Into<String>) {
         self.sink
             .error(ConfigError::plugin(self.plugin, position, message));
+    }
+}
+
+// === impl Setup ===
+
+impl Setup<'_> {
+    /// Runs the setup of one directive over its occurrences.
+    pub(crate) fn run<T>(
+        &mut self,
+        name: &'static str,
+        setup: impl FnOnce(&mut Scope<'_>, &[&Directive]) -> T,
+    ) -> T {
+        let written: Vec<&Directive> = self
+            .raw
+            .directives
+            .iter()
+            .filter(|directive| directive.name.text == name)
+            .collect();
+        let mut scope = Scope {
+            plugin: name,
+            zones: self.zones,
+            root: self.root,
+            env: self.env,
+            sink: &mut *self.sink,
+        };
+        setup(&mut scope, &written)
     }
 }
