@@ -52,6 +52,7 @@ pub(crate) fn build(
     let zones: Vec<Name> = keys.iter().flat_map(|key| key.zones.clone()).collect();
     let mut setup = Setup {
         raw,
+        is_directive: catalog::is_directive,
         zones: &zones,
         root: root::of(&raw.directives),
         env,

@@ -163,7 +163,7 @@ macro_rules! directives {
             pub(crate) fn read(keys: Vec<Located<Key>>, setup: &mut Setup<'_>) -> Self {
                 Self {
                     keys,
-                    $($module: setup.run($module::FORM.name(), $module::setup),)+
+                    $($module: setup.run(&$module::FORM, $module::setup),)+
                 }
             }
 

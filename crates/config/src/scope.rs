@@ -7,19 +7,20 @@ use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
-use crate::directive::form_of;
 use crate::env::Env;
+use crate::form::Form;
 use crate::form::INTO_BRACES;
 use crate::position::Position;
 use crate::token::Directive;
 use crate::token::RawBlock;
 use crate::token::Token;
+use crate::words::Plugin;
 use crate::words::Words;
 
 /// The surroundings of a directive.
 pub(crate) struct Scope<'a> {
-    /// The name of the directive.
-    pub(crate) plugin: &'static str,
+    /// The directive.
+    pub(crate) plugin: Plugin,
     /// The zones of its server block.
     pub(crate) zones: &'a [Name],
     /// Where relative paths begin.
@@ -34,6 +35,8 @@ pub(crate) struct Scope<'a> {
 pub(crate) struct Setup<'a> {
     /// The block as written.
     pub(crate) raw: &'a RawBlock,
+    /// Whether a word is the name of any directive.
+    pub(crate) is_directive: fn(&str) -> bool,
     /// Its zones.
     pub(crate) zones: &'a [Name],
     /// Where relative paths begin.
@@ -65,7 +68,8 @@ impl Scope<'_> {
         for other in others {
             let message = format!(
                 "this '{}' has no effect: another one at {} replaces it",
-                self.plugin, last.name.position
+                self.plugin.name(),
+                last.name.position
             );
             self.sink.warn(&other.name.position, message);
         }
@@ -76,9 +80,9 @@ impl Scope<'_> {
     /// read.
     pub(crate) fn warn_of_arguments(&mut self, directive: &Directive) {
         for token in &directive.arguments {
-            let (plugin, word) = (self.plugin, &token.text);
+            let (plugin, word) = (self.plugin.name(), &token.text);
             let mut message = format!("argument '{word}' has no effect: {plugin} takes none");
-            if form_of(plugin).is_some_and(|form| form.has_property(word)) {
+            if self.plugin.form.has_property(word) {
                 message.push_str(&format!("; {INTO_BRACES}"));
             }
             self.sink.warn(&token.position, message);
@@ -144,7 +148,7 @@ impl Scope<'_> {
     /// Notes a mistake at a place.
     pub(crate) fn error_in(&mut self, position: &Position, message: impl Into<String>) {
         self.sink
-            .error(ConfigError::plugin(self.plugin, position, message));
+            .error(ConfigError::plugin(self.plugin.name(), position, message));
     }
 }
 
@@ -154,17 +158,20 @@ impl Setup<'_> {
     /// Runs the setup of one directive over its occurrences.
     pub(crate) fn run<T>(
         &mut self,
-        name: &'static str,
+        form: &'static Form,
         setup: impl FnOnce(&mut Scope<'_>, &[&Directive]) -> T,
     ) -> T {
         let written: Vec<&Directive> = self
             .raw
             .directives
             .iter()
-            .filter(|directive| directive.name.text == name)
+            .filter(|directive| directive.name.text == form.name())
             .collect();
         let mut scope = Scope {
-            plugin: name,
+            plugin: Plugin {
+                form,
+                is_directive: self.is_directive,
+            },
             zones: self.zones,
             root: self.root,
             env: self.env,

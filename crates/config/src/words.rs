@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::catalog;
 use crate::diagnostic::ConfigError;
-use crate::directive::form_of;
 use crate::duration::SignedDuration;
 use crate::form::Form;
 use crate::size;
@@ -20,7 +18,7 @@ use crate::zone::zones_of;
 /// A reader of words that knows how to complain about them.
 pub(crate) struct Words<'a> {
     /// The directive whose words they are.
-    plugin: &'static str,
+    plugin: Plugin,
     /// The directive or property that they belong to.
     name: &'a Token,
     /// The word read last.
@@ -29,11 +27,20 @@ pub(crate) struct Words<'a> {
     rest: Iter<'a, Token>,
 }
 
+/// The directive that is being read, as messages need it.
+#[derive(Clone, Copy)]
+pub(crate) struct Plugin {
+    /// How it is written.
+    pub(crate) form: &'static Form,
+    /// Whether a word is the name of any directive.
+    pub(crate) is_directive: fn(&str) -> bool,
+}
+
 // === impl Words ===
 
 impl<'a> Words<'a> {
     /// The arguments of a directive; the current word is its name.
-    pub(crate) fn arguments(plugin: &'static str, directive: &'a Directive) -> Self {
+    pub(crate) fn arguments(plugin: Plugin, directive: &'a Directive) -> Self {
         Self {
             plugin,
             name: &directive.name,
@@ -43,7 +50,7 @@ impl<'a> Words<'a> {
     }
 
     /// The arguments of a property; the current word is its name.
-    pub(crate) fn property(plugin: &'static str, property: &'a Property) -> Self {
+    pub(crate) fn property(plugin: Plugin, property: &'a Property) -> Self {
         Self {
             plugin,
             name: &property.name,
@@ -165,7 +172,7 @@ impl<'a> Words<'a> {
 
     /// A mistake in a word.
     pub(crate) fn error_at(&self, token: &Token, message: impl Into<String>) -> ConfigError {
-        ConfigError::plugin(self.plugin, &token.position, message)
+        ConfigError::plugin(self.plugin.name(), &token.position, message)
     }
 
     /// Too few words, or too many.
@@ -180,8 +187,7 @@ impl<'a> Words<'a> {
 
     /// Too few words, or too many, and which of the two.
     fn argument_error_because(&self, why: Option<&str>) -> ConfigError {
-        let form = form_of(self.plugin);
-        let syntax = form.and_then(|form| form.syntax_of(&self.name.text));
+        let syntax = self.plugin.form.syntax_of(&self.name.text);
         let syntax = syntax.map(|syntax| format!("write '{syntax}'"));
         let remedy = why.into_iter().chain(syntax.as_deref());
         let remedy = match remedy.collect::<Vec<_>>().join(": ") {
@@ -197,12 +203,21 @@ impl<'a> Words<'a> {
     /// A property the directive does not have.
     pub(crate) fn unknown_property(&self) -> ConfigError {
         let word = &self.current.text;
-        let known = form_of(self.plugin).into_iter();
-        let mut suggestion = suggestion(word, known.flat_map(Form::property_names));
-        if suggestion.is_empty() && catalog::is_directive(word) {
-            suggestion = format!(" (a directive: is the block of '{}' closed?)", self.plugin);
+        let mut suggestion = suggestion(word, self.plugin.form.property_names());
+        if suggestion.is_empty() && (self.plugin.is_directive)(word) {
+            let plugin = self.plugin.name();
+            suggestion = format!(" (a directive: is the block of '{plugin}' closed?)");
         }
         self.error(format!("unknown property '{word}'{suggestion}"))
+    }
+}
+
+// === impl Plugin ===
+
+impl Plugin {
+    /// The name of the directive.
+    pub(crate) fn name(self) -> &'static str {
+        self.form.name()
     }
 }
 

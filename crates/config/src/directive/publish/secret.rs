@@ -125,7 +125,7 @@ pub(super) fn key(
     named: Option<(Token, Named)>,
     file: Option<Token>,
 ) -> Result<Option<PublishKey>, ConfigError> {
-    let plugin = scope.plugin;
+    let plugin = scope.plugin.name();
     let error =
         |token: &Token, message: String| ConfigError::plugin(plugin, &token.position, message);
     if let Some(token) = &file {
@@ -171,7 +171,10 @@ pub(super) fn token(
     usual: &str,
     file: Option<Token>,
 ) -> Result<PublishToken, ConfigError> {
-    let (plugin, at) = (scope.plugin, file.as_ref().unwrap_or(&directive.name));
+    let (plugin, at) = (
+        scope.plugin.name(),
+        file.as_ref().unwrap_or(&directive.name),
+    );
     let error = |message: String| ConfigError::plugin(plugin, &at.position, message);
     let own = variable_of(publisher);
     let text = scope.variable(&own).or_else(|| scope.variable(usual));
