@@ -39,6 +39,7 @@ mod parser;
 mod pattern;
 mod position;
 mod proxy;
+mod review;
 mod scope;
 mod size;
 mod stage;

@@ -73,8 +73,6 @@ pub(crate) const FORM: Form = Form::new("docker-cluster").properties(&[
     Property::word("cluster_secret_file PATH").called("cluster.secret-file"),
 ]);
 
-pub(crate) use check::check_together;
-pub(crate) use check::warn_of_foreign_names;
 pub use cluster::Cluster;
 pub(crate) use environment::host_of_environment;
 pub use secret::ClusterSecret;

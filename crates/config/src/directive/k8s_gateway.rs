@@ -7,8 +7,7 @@ use portolan_proto::Name;
 use portolan_target::Target;
 use portolan_text::{Selector, SelectorError};
 
-use crate::diagnostic::{ConfigError, Sink};
-use crate::directive::ServerBlock;
+use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
 use crate::directive::fallthrough::Fallthrough;
 use crate::form::{Form, Part, Property, Shape};
@@ -143,18 +142,6 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         all.push(Located::new(gateway, &directive.name.position));
     }
     all
-}
-
-/// Warns of `publish_only` in a block without a publisher.
-pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
-    for gateway in &block.k8s_gateway {
-        if gateway.publish_only && block.publish.is_empty() {
-            sink.warn(
-                &gateway.position,
-                "'publish_only' has no publisher: add 'publish' to the block",
-            );
-        }
-    }
 }
 
 /// Reads one property.

@@ -8,8 +8,7 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_target::{AllDown, Check, Pool, PoolTarget, Target};
 
-use crate::diagnostic::{ConfigError, Sink};
-use crate::directive::ServerBlock;
+use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
 use crate::form::{Form, Part, Property, Shape};
 use crate::position::Located;
@@ -56,9 +55,6 @@ const TARGET: &[Part] = &[
 
 /// Most targets of a pool.
 const MAX_ADDRESSES: u8 = 128;
-
-/// Most targets of all pools together.
-const MAX_TARGETS: usize = 10_000;
 
 /// Most checks of a pool.
 const MAX_CHECKS: usize = 8;
@@ -130,19 +126,6 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         }
     }
     pools
-}
-
-/// Checks that all pools together are not too large.
-pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
-    let mut count = 0;
-    for pool in blocks.iter().flat_map(|block| &block.pool) {
-        count += pool.targets.len();
-        if count > MAX_TARGETS {
-            let message =
-                format!("all pools together may have {MAX_TARGETS} targets: leave some out");
-            return sink.error(ConfigError::plugin("pool", &pool.position, message));
-        }
-    }
 }
 
 // === impl Draft ===

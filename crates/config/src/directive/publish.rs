@@ -15,8 +15,6 @@ use portolan_proto::Rtype;
 use portolan_tsig::Key;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::read_ttl;
 use crate::form::Form;
 use crate::form::Part;
@@ -29,7 +27,7 @@ use crate::token::Directive;
 use crate::token::Token;
 use crate::words::Words;
 
-pub(crate) use environment::add_from_environment;
+pub(crate) use environment::of_environment;
 pub use provider::PublishOwnership;
 pub use provider::PublishProvider;
 pub use provider::PublishUrl;
@@ -499,55 +497,4 @@ fn read_within(
 ) -> Result<Duration, ConfigError> {
     let time = words.duration(what)?;
     bounds.check(what, time).map_err(|error| words.error(error))
-}
-
-/// Checks what no publisher can tell by itself: that two do not undo each other's work, and
-/// that there is something to publish.
-pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
-    let all = || blocks.iter().flat_map(|block| &block.publish);
-    for (index, publish) in all().enumerate() {
-        let mut refuse = |message: String| {
-            sink.error(ConfigError::plugin("publish", &publish.position, message));
-        };
-        for other in all().take(index) {
-            if other.name == publish.name {
-                refuse(format!(
-                    "the publisher at {} is called {}, too: write 'name NAME' into the braces of \
-                     one of them",
-                    other.position, other.name
-                ));
-            }
-            let shared = match (&publish.zones[..], &other.zones[..]) {
-                ([], _) | (_, []) => Some("the same zones".to_owned()),
-                (own, others) => own
-                    .iter()
-                    .find(|zone| others.contains(zone))
-                    .map(Name::to_string),
-            };
-            let shared = shared.filter(|_| other.url == publish.url);
-            if let Some(zone) = shared.filter(|_| other.owner == publish.owner) {
-                refuse(format!(
-                    "the publisher at {} works in {zone} as the owner {}, too, and each would \
-                     delete the names of the other: give one of them another owner",
-                    other.position, other.owner
-                ));
-            }
-        }
-    }
-    for block in blocks {
-        let has_files = block.hosts.is_some()
-            || !block.pool.is_empty()
-            || !block.k8s_gateway.is_empty()
-            || block.traefik_externals.iter().any(|it| it.enabled);
-        let Some(publish) = block.publish.iter().find(|it| !(it.all_names && has_files)) else {
-            continue;
-        };
-        if block.docker_cluster.is_some() || block.has_publish_only() {
-            continue;
-        }
-        let message = "there is nothing to publish: it publishes names of containers, and this \
-                       block has no 'docker-cluster'; names of files need 'names all', and those of \
-                       'k8s_gateway' need 'names all' or 'publish_only'";
-        sink.error(ConfigError::plugin("publish", &publish.position, message));
-    }
 }

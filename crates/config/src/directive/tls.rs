@@ -1,7 +1,5 @@
 //! `tls`: the certificates that a server shows to clients.
 
-pub(crate) mod listeners;
-
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -260,7 +258,7 @@ fn read_client_auth(words: &mut Words<'_>) -> Result<ClientAuth, ConfigError> {
 }
 
 /// How it is written, for a person.
-const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, or 'tls self' for clients that \
+pub(crate) const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, or 'tls self' for clients that \
                      check no certificate, or 'traefik FILE' or 'caddy DIRECTORY' into the braces \
                      of 'tls', or 'tls off' behind a proxy that ends TLS";
 

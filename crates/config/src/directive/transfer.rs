@@ -8,8 +8,6 @@ use portolan_proto::Name;
 
 use crate::address::split_host_port;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::directive::ServerBlock;
 use crate::directive::loadbalance::network;
 use crate::form::Form;
 use crate::form::Part;
@@ -109,31 +107,6 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         transfers.push(Located::new(transfer, &directive.name.position));
     }
     transfers
-}
-
-/// Says which of a block's occurrences have no zone to hand over.
-pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Sink) {
-    let files = block.file.iter().flat_map(|file| &file.zones);
-    let made = block.zone.iter();
-    let made = made.flat_map(|zone| zone.zones.iter().chain(&zone.aliases));
-    let copied = block.secondary.iter().flat_map(|copy| &copy.zones);
-    let served: Vec<&Name> = files
-        .chain(made)
-        .chain(copied)
-        .chain(block.gateway_zones())
-        .collect();
-    for transfer in &block.transfer {
-        let is_within = |apex: &&Name| transfer.zones.iter().any(|zone| apex.is_within(zone));
-        // What a directory has is known when it is read.
-        if block.auto.is_empty() && !served.iter().any(is_within) {
-            let message = format!(
-                "this block serves no zone within {}, so there is nothing to hand over: 'zone' \
-                 makes one of the names that the block knows, 'file' has one of a file",
-                list(&transfer.zones)
-            );
-            sink.warn(&transfer.position, message);
-        }
-    }
 }
 
 /// An address, and the key for it.

@@ -2,8 +2,6 @@
 
 pub(crate) mod key_file;
 
-use std::collections::BTreeMap;
-
 use portolan_proto::Name;
 use portolan_proto::Opcode;
 use portolan_proto::Rtype;
@@ -11,8 +9,6 @@ use portolan_tsig::Algorithm;
 use portolan_tsig::Key;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::directive::ServerBlock;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
@@ -188,47 +184,4 @@ fn read_required<T>(
         .iter()
         .map(|token| parse(&token.text).map_err(|message| words.error_at(token, message)));
     Ok(Required::Only(parsed.collect::<Result<_, _>>()?))
-}
-
-/// Checks that a key has one secret, and that those which directives name are there.
-pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
-    let mut known: BTreeMap<&Name, &Located<Key>> = BTreeMap::new();
-    let directives = blocks.iter().filter_map(|block| block.tsig.as_ref());
-    for key in directives.flat_map(|tsig| &tsig.keys) {
-        let first = known.entry(key.name()).or_insert(key);
-        if **first != *key {
-            let message = format!(
-                "the key {} has another secret or algorithm at {}: give one of the two another name",
-                key.name(),
-                first.position
-            );
-            sink.error(ConfigError::plugin("tsig", &key.position, message));
-        }
-    }
-    let named = blocks.iter().flat_map(|block| block.named_keys());
-    for (plugin, name) in named.filter(|(_, name)| !known.contains_key(&name.value)) {
-        let message = format!(
-            "there is no key {}: write 'tsig {{ secret {} SECRET }}'",
-            name.value, name.value
-        );
-        sink.error(ConfigError::plugin(plugin, &name.position, message));
-    }
-}
-
-// === impl ServerBlock ===
-
-impl ServerBlock {
-    /// Whether a directive of the block names a key.
-    pub fn names_keys(&self) -> bool {
-        self.named_keys().next().is_some()
-    }
-
-    /// The keys that directives of the block name, each with its directive.
-    fn named_keys(&self) -> impl Iterator<Item = (&'static str, &Located<Name>)> {
-        let to = self.transfer.iter().flat_map(|transfer| &transfer.to);
-        let to = to.filter_map(|to| Some(("transfer", to.key.as_ref()?)));
-        let primaries = self.secondary.iter().flat_map(|copied| &copied.primaries);
-        let from = primaries.filter_map(|from| Some(("secondary", from.key.as_ref()?)));
-        to.chain(from)
-    }
 }

@@ -6,11 +6,9 @@ use std::time::Duration;
 use portolan_target::{WanProtocol, WanServer, WanSettings};
 
 use crate::address::ListenAddress;
-use crate::diagnostic::{ConfigError, Sink};
-use crate::directive::ServerBlock;
+use crate::diagnostic::ConfigError;
 use crate::directive::health::read_address;
 use crate::directive::pool::read_number;
-use crate::directive::publish::PublishTarget;
 use crate::form::{Form, Part, Property, Shape};
 use crate::position::Located;
 use crate::scope::Scope;
@@ -69,47 +67,6 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         );
     }
     Some(Located::new(wan, &directive.name.position))
-}
-
-/// Warns of a block that uses the public address, where nothing finds it.
-pub(crate) fn warn_of_use(block: &ServerBlock, sink: &mut Sink) {
-    let pools = block
-        .pool
-        .iter()
-        .filter(|it| it.is_public())
-        .map(|it| &it.position);
-    let docker = block
-        .docker_cluster
-        .iter()
-        .filter(|it| !it.host.public.is_empty())
-        .map(|it| &it.position);
-    let traefik = block
-        .traefik_externals
-        .iter()
-        .filter(|it| !it.host.public.is_empty())
-        .map(|it| &it.position);
-    let publishers = block
-        .publish
-        .iter()
-        .filter(|it| matches!(it.target, Some(PublishTarget::Public(_))))
-        .map(|it| &it.position);
-    let gateways = block
-        .k8s_gateway
-        .iter()
-        .filter(|it| it.targets.iter().any(|target| target.is_public()))
-        .map(|it| &it.position);
-    if let Some(position) = pools
-        .chain(docker)
-        .chain(gateways)
-        .chain(traefik)
-        .chain(publishers)
-        .next()
-    {
-        sink.warn(
-            position,
-            "nothing finds the public address that is used here: add 'wan-address'",
-        );
-    }
 }
 
 /// Reads one property.

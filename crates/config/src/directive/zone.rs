@@ -5,8 +5,6 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::directive::ServerBlock;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
@@ -237,22 +235,6 @@ fn read_times(words: &mut Words<'_>) -> Result<ZoneTimes, ConfigError> {
 fn name_of(words: &Words<'_>, token: &Token) -> Result<Name, ConfigError> {
     let name = Name::from_ascii_or_idn(&token.text);
     name.map_err(|error| words.error_at(token, format!("'{}': {error}", token.text)))
-}
-
-/// Warns of servers that have no address, because nothing here tells that of this host.
-pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
-    if block.docker_cluster.is_some() {
-        return;
-    }
-    for zone in &block.zone {
-        if let Some(server) = zone.own_servers().first() {
-            let message = format!(
-                "{server} has no address unless another directive knows it, and secondaries need one: \
-                 write 'ns {server} ADDRESS' into the braces"
-            );
-            sink.warn(&zone.position, message);
-        }
-    }
 }
 
 /// Most seconds that a time may have.

@@ -19,7 +19,7 @@ use super::secret::Named;
 use super::values;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
-use crate::directive::ServerBlock;
+use crate::directive::docker_cluster::DockerCluster;
 use crate::directive::docker_cluster::DockerEndpoint;
 use crate::directive::docker_cluster::parse_ttl;
 use crate::directive::tsig;
@@ -85,30 +85,20 @@ struct Variables<'a> {
     beginning: String,
 }
 
-/// Adds publishers that the environment asks for, unless the configuration has some.
-pub(crate) fn add_from_environment(
-    blocks: &mut [Located<ServerBlock>],
+/// The publishers that the environment asks for, of the names of a `docker-cluster`, which
+/// may get its engine from there.
+pub(crate) fn of_environment(
+    docker: &mut Located<DockerCluster>,
     env: Env<'_>,
     sink: &mut Sink,
-) {
-    if blocks.iter().any(|block| !block.publish.is_empty()) {
-        return;
-    }
+) -> Vec<Located<Publish>> {
     let all = Variables {
         env,
         beginning: variable(""),
     };
     let servers = all.servers();
     let Some(first) = servers.first() else {
-        return;
-    };
-    let mut blocks = blocks.iter_mut();
-    let Some(block) = blocks.find(|block| block.docker_cluster.is_some()) else {
-        return;
-    };
-    let block = &mut block.value;
-    let Some(docker) = &mut block.docker_cluster else {
-        return;
+        return Vec::new();
     };
     let position = docker.position.clone();
     if docker.cluster.enabled {
@@ -118,7 +108,7 @@ pub(crate) fn add_from_environment(
             variable(SERVER)
         );
         sink.warn(&position, message);
-        return;
+        return Vec::new();
     }
     let mut refuse = |message: String| {
         sink.error(ConfigError::plugin("publish", &position, message));
@@ -129,7 +119,7 @@ pub(crate) fn add_from_environment(
             variable(SERVER),
             variable(ZONES)
         ));
-        return;
+        return Vec::new();
     }
     if let Some(text) = all
         .text("docker-host")
@@ -143,10 +133,11 @@ pub(crate) fn add_from_environment(
             }
         }
     }
+    let mut publishers = Vec::new();
     for (name, beginning) in servers {
         let one = Variables { env, beginning };
         match publisher(name.as_deref(), &all, &one) {
-            Ok(publish) => block.publish.push(Located::new(publish, &position)),
+            Ok(publish) => publishers.push(Located::new(publish, &position)),
             Err(message) => refuse(message),
         }
     }
@@ -169,6 +160,7 @@ pub(crate) fn add_from_environment(
             sink.warn(&position, message);
         }
     }
+    publishers
 }
 
 /// The publisher that variables ask for: `all` of them, and those of `one` server.

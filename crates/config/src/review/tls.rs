@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::ClientAuth;
-use super::USAGE;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
+use crate::directive::tls::ClientAuth;
+use crate::directive::tls::USAGE;
 use crate::key::Key;
 use crate::key::Scheme;
 use crate::position::Located;

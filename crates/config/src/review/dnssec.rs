@@ -1,0 +1,86 @@
+//! Whether what a block signs can be validated.
+
+use portolan_proto::Name;
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Sink;
+use crate::directive::ServerBlock;
+
+// === impl ServerBlock ===
+
+impl ServerBlock {
+    /// Whether the block serves a zone with this apex, or would if `auto` found its file.
+    pub fn may_have_zone(&self, apex: &Name) -> bool {
+        let mut found = self.auto.iter().flat_map(|auto| &auto.zones);
+        self.written_zones().any(|zone| zone == apex) || found.any(|zone| apex.is_within(zone))
+    }
+
+    /// The zones that `file`, `auto`, `secondary`, `zone` and `k8s_gateway` name.
+    fn written_zones(&self) -> impl Iterator<Item = &Name> {
+        let files = self.file.iter().map(|it| &it.zones);
+        let found = self.auto.iter().map(|it| &it.zones);
+        let copies = self.secondary.iter().map(|it| &it.zones);
+        let made = self.zone.iter().flat_map(|it| [&it.zones, &it.aliases]);
+        files
+            .chain(found)
+            .chain(copies)
+            .chain(made)
+            .flatten()
+            .chain(self.gateway_zones())
+    }
+}
+
+/// Refuses what would give answers that no validator believes.
+pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
+    let Some(dnssec) = &block.dnssec else {
+        return;
+    };
+    for zone in &dnssec.zones {
+        if !block.may_have_zone(zone) && !block.written_zones().any(|it| it.is_within(zone)) {
+            let message = format!(
+                "this block has no zone {zone} to sign: write 'zone' for the names known here, \
+                 'file' for a zone file, or 'secondary' in place of 'forward'"
+            );
+            sink.error(ConfigError::plugin("dnssec", &dnssec.position, message));
+        }
+    }
+    let files = block
+        .file
+        .iter()
+        .map(|it| (&it.zones, &it.fallthrough, &it.position));
+    let copies = block
+        .secondary
+        .iter()
+        .map(|it| (&it.zones, &it.fallthrough, &it.position));
+    let gateways = block
+        .answering_gateways()
+        .map(|it| (&it.zones, &it.fallthrough, &it.position));
+    for (zones, fallthrough, position) in files.chain(copies).chain(gateways) {
+        let is_open = |zone: &&Name| {
+            let mut passed = fallthrough.iter().flat_map(|it| &it.zones);
+            dnssec.covers(zone) && passed.any(|it| it.is_within(zone) || zone.is_within(it))
+        };
+        if let Some(zone) = zones.iter().find(is_open) {
+            let message = format!(
+                "{zone} is signed, and what other stages answer is not: leave 'fallthrough' out"
+            );
+            sink.error(ConfigError::plugin("dnssec", position, message));
+        }
+    }
+    for template in &block.template {
+        let mut signed = block.written_zones().filter(|zone| dnssec.covers(zone));
+        let overlaps = |zone: &&Name| {
+            template
+                .zones
+                .iter()
+                .any(|it| it.is_within(zone) || zone.is_within(it))
+        };
+        if let Some(zone) = signed.find(overlaps) {
+            let message = format!(
+                "what 'template' answers within {zone} is not signed, and validators reject it: \
+                 put the records into the zone"
+            );
+            sink.warn(&template.position, message);
+        }
+    }
+}
