@@ -15,6 +15,8 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -599,21 +601,8 @@ fn text(error: &dyn Error) -> String {
 
 /// Base 64 for URLs, without padding (RFC 4648 §5, RFC 8484 §6).
 fn base64url(octets: &[u8]) -> String {
-    let mut text = String::with_capacity(octets.len().div_ceil(3) * 4);
-    for chunk in octets.chunks(3) {
-        let mut group = [0; 4];
-        group[1..=chunk.len()].copy_from_slice(chunk);
-        let bits = u32::from_be_bytes(group);
-        for place in 0..=chunk.len() {
-            let digit = bits >> (18 - 6 * place) & 0x3f;
-            text.push(ALPHABET.get(digit as usize).map_or('_', |&d| char::from(d)));
-        }
-    }
-    text
+    URL_SAFE_NO_PAD.encode(octets)
 }
-
-/// The digits of base 64 for URLs.
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 #[cfg(test)]
 mod tests {
