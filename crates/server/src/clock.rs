@@ -1,20 +1,13 @@
 //! The clock, for what reads and writes messages: decisions are told the time.
 
 use std::time::Instant;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+
+use portolan_tsig::unix_seconds;
 
 /// What time it is.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub(crate) fn now() -> Instant {
     Instant::now()
-}
-
-/// Seconds since 1970, as signatures have them.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-pub(crate) fn unix_seconds() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs())
 }
 
 /// Seconds since 1970 in the 32 bits of an RRSIG record.

@@ -11,8 +11,7 @@ use portolan_proto::Rtype;
 use portolan_tsig::Keys;
 use portolan_tsig::Refusal;
 use portolan_tsig::Signer;
-
-use crate::clock::unix_seconds;
+use portolan_tsig::unix_seconds;
 
 /// What a block does about signatures. Without it they mean nothing.
 #[derive(Debug, Default)]

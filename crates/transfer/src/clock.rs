@@ -1,18 +1,8 @@
-//! The clocks, for what speaks to other servers: decisions are told the time.
-
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+//! The clock, for what speaks to other servers: decisions are told the time.
 
 use tokio::time::Instant;
 
 /// What time it is.
 pub(crate) fn now() -> Instant {
     Instant::now()
-}
-
-/// Seconds since 1970, as signatures have them.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-pub(crate) fn unix_seconds() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs())
 }

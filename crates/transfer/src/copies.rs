@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_proto::Name;
+use portolan_tsig::unix_seconds;
 use portolan_zone::Absence;
 use portolan_zone::Broken;
 use portolan_zone::Loaded;
@@ -28,7 +29,6 @@ use crate::Failure;
 use crate::Primary;
 use crate::Store;
 use crate::clock::now;
-use crate::clock::unix_seconds;
 use crate::expiry::Expiries;
 use crate::expiry::Expiry;
 use crate::schedule::Schedule;

@@ -19,6 +19,7 @@ use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_tsig::Exchange;
 use portolan_tsig::Key;
+use portolan_tsig::unix_seconds;
 use portolan_zone::Journals;
 use portolan_zone::Zone;
 use portolan_zone::Zones;
@@ -32,7 +33,6 @@ use crate::Notice;
 use crate::Notices;
 use crate::Verdict;
 use crate::clock::now;
-use crate::clock::unix_seconds;
 
 /// Keeps the journals of zones, and tells secondaries of each version.
 #[derive(Debug)]

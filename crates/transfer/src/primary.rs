@@ -18,6 +18,7 @@ use portolan_proto::Rtype;
 use portolan_tsig::Exchange;
 use portolan_tsig::Key;
 use portolan_tsig::Unverified;
+use portolan_tsig::unix_seconds;
 use portolan_zone::Broken;
 use portolan_zone::Incoming;
 use portolan_zone::Progress;
@@ -27,8 +28,6 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
-
-use crate::clock::unix_seconds;
 
 /// A server that a zone comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod algorithm;
+mod clock;
 mod exchange;
 mod key;
 mod keys;
@@ -16,6 +17,7 @@ mod signer;
 
 pub use algorithm::Algorithm;
 pub use algorithm::UnknownAlgorithm;
+pub use clock::unix_seconds;
 pub use exchange::Exchange;
 pub use exchange::Unverified;
 pub use key::Key;

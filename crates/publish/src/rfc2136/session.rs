@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
 
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -15,6 +13,7 @@ use portolan_transport::Stream;
 use portolan_tsig::Exchange;
 use portolan_tsig::Key;
 use portolan_tsig::Unverified;
+use portolan_tsig::unix_seconds;
 use portolan_zone::Broken;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
@@ -260,13 +259,6 @@ fn clock(message: &[u8]) -> Option<i64> {
         return None;
     };
     ([e0, e1] == BADTIME).then_some(i64::from_be_bytes([0, 0, t0, t1, t2, t3, t4, t5]))
-}
-
-/// Seconds since 1970, as signatures have them.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-fn unix_seconds() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs())
 }
 
 /// Begins TLS as RFC 9103 §7.1 and §7.2 ask for it: the protocol `dot`, and version 1.3.

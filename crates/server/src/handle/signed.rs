@@ -2,9 +2,9 @@
 
 use portolan_proto::Query;
 use portolan_proto::Rcode;
+use portolan_tsig::unix_seconds;
 
 use crate::Block;
-use crate::clock::unix_seconds;
 use crate::outcome::Outcome;
 use crate::received::Received;
 use crate::received::frame;
