@@ -1,19 +1,10 @@
 //! Texts in the query of a URL.
 
-use std::fmt::Write as _;
+use portolan_text::percent_encoded;
 
 /// A text with all that means something in a URL written as `%XX`.
 pub(crate) fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for &octet in text.as_bytes() {
-        if octet.is_ascii_alphanumeric() || b"-._~*".contains(&octet) {
-            escaped.push(char::from(octet));
-        } else {
-            // Writing to a string does not fail.
-            let _ = write!(escaped, "%{octet:02X}");
-        }
-    }
-    escaped
+    percent_encoded(text, b"-._~*")
 }
 
 /// The text that [`escaped`] was made of; `None` if it is none.

@@ -1,12 +1,12 @@
 //! Requests to an API server: lists in pages, and the beginning of a watch.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER, USER_AGENT};
+use portolan_text::percent_encoded;
 use portolan_transport::{HttpClient, HttpError, Lines, read_body};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -166,14 +166,5 @@ impl Api {
 
 /// A text as a value in a query (RFC 3986 §2.1).
 fn escaped(text: &str) -> String {
-    let mut out = String::new();
-    for octet in text.bytes() {
-        if octet.is_ascii_alphanumeric() {
-            out.push(octet.into());
-        } else {
-            // Writing to a string does not fail.
-            let _ = write!(out, "%{octet:02X}");
-        }
-    }
-    out
+    percent_encoded(text, b"")
 }

@@ -11,6 +11,7 @@ mod base64;
 mod decode;
 mod odd;
 mod pattern;
+mod percent;
 mod selector;
 mod words;
 
@@ -20,6 +21,7 @@ pub use odd::oddity;
 pub use pattern::Part;
 pub use pattern::Pattern;
 pub use pattern::Placeholder;
+pub use percent::percent_encoded;
 pub use selector::Selector;
 pub use selector::SelectorError;
 pub use words::is_quote;

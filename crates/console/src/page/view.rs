@@ -1,6 +1,6 @@
 //! What templates show, ready to be put there: they decide nothing.
 
-use std::fmt::Write as _;
+use portolan_text::percent_encoded;
 
 use crate::Row;
 use crate::Status;
@@ -295,14 +295,7 @@ pub(super) fn link(page: &str, parameters: &[(&str, &str)]) -> String {
         link.push(if link.contains('?') { '&' } else { '?' });
         link.push_str(key);
         link.push('=');
-        for &octet in value.as_bytes() {
-            if octet.is_ascii_alphanumeric() || b"-._~*".contains(&octet) {
-                link.push(char::from(octet));
-            } else {
-                // Writing to a string does not fail.
-                let _ = write!(link, "%{octet:02X}");
-            }
-        }
+        link.push_str(&percent_encoded(value, b"-._~*"));
     }
     link
 }

@@ -6,6 +6,7 @@ use hyper::Method;
 use hyper::StatusCode;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_text::percent_encoded;
 use serde_json::Value;
 use serde_json::json;
 
@@ -134,11 +135,7 @@ impl Gandi {
 
 /// A name as a segment of a path (RFC 3986 §3.3).
 fn escaped(name: &str) -> String {
-    let octet = |octet: u8| match octet.is_ascii_alphanumeric() || b"-._*@".contains(&octet) {
-        true => char::from(octet).to_string(),
-        false => format!("%{octet:02X}"),
-    };
-    name.bytes().map(octet).collect()
+    percent_encoded(name, b"-._*@")
 }
 
 /// The items of a page, and the number of all.
