@@ -12,6 +12,8 @@ use std::net::SocketAddr;
 use std::net::UdpSocket;
 use std::path::Path;
 
+use portolan_proto::{is_documentation, is_private};
+
 use crate::config::Config;
 use crate::interfaces::Interface;
 use crate::interfaces::interfaces;
@@ -188,18 +190,8 @@ fn is_link_local(ip: IpAddr) -> bool {
 /// link-local, for private use (RFC 1918, RFC 4193), shared (RFC 6598) nor for
 /// documentation.
 fn is_public(address: IpAddr) -> bool {
-    match address.to_canonical() {
-        IpAddr::V4(v4) => {
-            let shared = v4.octets()[0] == 100 && v4.octets()[1] & 0xc0 == 64;
-            let local = v4.is_loopback() || v4.is_link_local() || v4.is_unspecified();
-            !(local || v4.is_private() || shared || v4.is_documentation())
-        }
-        IpAddr::V6(v6) => {
-            let documentation = v6.segments()[0] == 0x2001 && v6.segments()[1] == 0xdb8;
-            let local = v6.is_loopback() || v6.is_unicast_link_local() || v6.is_unspecified();
-            !(local || v6.is_unique_local() || documentation)
-        }
-    }
+    let address = address.to_canonical();
+    !(is_private(address) || address.is_unspecified() || is_documentation(address))
 }
 
 // === impl Facts ===

@@ -83,14 +83,7 @@ fn last_label(name: &[u8]) -> &[u8] {
 /// Whether an upstream at this address may know the names of private
 /// networks.
 pub(crate) fn is_private(address: IpAddr) -> bool {
-    match address.to_canonical() {
-        IpAddr::V4(v4) => {
-            let [a, b, ..] = v4.octets();
-            let is_shared = a == 100 && b & 0xc0 == 64;
-            v4.is_private() || v4.is_loopback() || v4.is_link_local() || is_shared
-        }
-        IpAddr::V6(v6) => v6.is_loopback() || v6.is_unique_local() || v6.is_unicast_link_local(),
-    }
+    portolan_proto::is_private(address)
 }
 
 /// The answer to a question about a name in a special-use zone; `None` for a class

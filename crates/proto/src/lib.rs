@@ -11,6 +11,7 @@
 
 #![forbid(unsafe_code)]
 
+mod address;
 mod code;
 mod edns;
 mod host_name;
@@ -25,6 +26,7 @@ mod response;
 mod rrset;
 mod signature;
 
+pub use address::{is_documentation, is_global, is_global_or_documentation, is_private, is_shared};
 pub use code::{Class, Ede, Opcode, Rcode, Rtype, UnknownMnemonic};
 pub use edns::{Edns, EdnsOptions, EdnsReply, append_options, write_option};
 pub use edns::{OPTION_EDE, OPTION_NSID, OPTION_SUBNET, OPTION_TCP_KEEPALIVE};

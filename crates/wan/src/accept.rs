@@ -1,7 +1,8 @@
 //! Which addresses may be the public one.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
 
+use portolan_proto::{is_global, is_shared};
 use portolan_target::{HostAddress, Public, WanSettings};
 
 /// What is made of the address that a server has seen, or why it is refused.
@@ -36,31 +37,6 @@ pub(crate) fn accept(
                 .into())
         }
     }
-}
-
-/// Whether an address is globally reachable unicast (RFC 6890).
-pub(crate) fn is_global(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(v4) => {
-            let is_reserved = matches!(
-                v4.octets(),
-                [0 | 127 | 224.., ..] | [192, 0, 0, _] | [192, 88, 99, _] | [198, 18 | 19, ..]
-            );
-            !(is_reserved
-                || is_shared(v4)
-                || v4.is_private()
-                || v4.is_link_local()
-                || v4.is_documentation())
-        }
-        IpAddr::V6(v6) => {
-            !matches!(v6.segments(), [..=0x1fff | 0x2002 | 0x4000.., ..] | [0x2001, ..0x0200 | 0x0db8, ..] | [0x3fff, ..0x1000, ..])
-        }
-    }
-}
-
-/// Whether an address is one that carriers use behind their NAT (RFC 6598).
-fn is_shared(address: Ipv4Addr) -> bool {
-    matches!(address.octets(), [100, 64..=127, ..])
 }
 
 /// Whether the interface of the default route has such an address.

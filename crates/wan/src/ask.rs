@@ -5,13 +5,14 @@ use std::net::{IpAddr, SocketAddr};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use portolan_proto::is_global;
 use portolan_target::{HostAddress, WanProtocol, WanServer, WanSettings};
 use portolan_transport::{Get, HostPort, Trust};
 use serde_json::Value;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout};
 
-use crate::accept::{accept, is_global};
+use crate::accept::accept;
 use crate::family::{Answer, REFUSED};
 use crate::stun;
 

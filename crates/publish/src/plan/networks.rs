@@ -1,10 +1,9 @@
 //! Which addresses others are told.
 
 use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
 
 use ipnet::IpNet;
+use portolan_proto::is_global_or_documentation;
 
 /// Which addresses others are told.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,11 +43,10 @@ impl Networks {
 impl Network {
     /// Whether an address is one of them.
     pub(super) fn has(self, address: IpAddr) -> bool {
-        match (self, address) {
-            (Self::Any, _) => true,
-            (Self::Public, IpAddr::V4(v4)) => is_public_v4(v4),
-            (Self::Public, IpAddr::V6(v6)) => is_public_v6(v6),
-            (Self::Net(network), _) => network.contains(&address),
+        match self {
+            Self::Any => true,
+            Self::Public => is_global_or_documentation(address),
+            Self::Net(network) => network.contains(&address),
         }
     }
 }
@@ -60,28 +58,6 @@ fn is_usable(address: IpAddr) -> bool {
         IpAddr::V6(v6) => v6.is_unicast_link_local(),
     };
     !(address.is_loopback() || address.is_unspecified() || address.is_multicast() || is_link_local)
-}
-
-/// Whether an address is reached from everywhere (RFC 6890), or is one of documentation.
-fn is_public_v4(address: Ipv4Addr) -> bool {
-    !matches!(
-        address.octets(),
-        [0 | 10 | 127 | 224.., ..]
-            | [100, 64..=127, ..]
-            | [169, 254, ..]
-            | [172, 16..=31, ..]
-            | [192, 0, 0, _]
-            | [192, 88, 99, _]
-            | [192, 168, ..]
-            | [198, 18 | 19, ..]
-    )
-}
-
-/// The same of IPv6: global unicast without tunnels and protocol assignments.
-fn is_public_v6(address: Ipv6Addr) -> bool {
-    let [first, second, ..] = address.segments();
-    let is_assigned = first == 0x2001 && second < 0x0200;
-    first & 0xe000 == 0x2000 && !is_assigned && first != 0x2002
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use portolan_proto::is_private;
+
 use crate::directive::docker_cluster::cluster::Cluster;
 use crate::position::Position;
 use crate::scope::Scope;
@@ -33,24 +35,7 @@ pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluste
 
 /// Whether an address is one that the Internet may reach.
 fn is_exposed(address: IpAddr) -> bool {
-    let is_ours = match address.to_canonical() {
-        IpAddr::V4(address) => {
-            let [first, second, ..] = address.octets();
-            address.is_unspecified()
-                || address.is_loopback()
-                || address.is_private()
-                || address.is_link_local()
-                // RFC 6598: shared address space, 100.64.0.0/10.
-                || first == 100 && second & 0xc0 == 64
-        }
-        IpAddr::V6(address) => {
-            address.is_unspecified()
-                || address.is_loopback()
-                || address.is_unique_local()
-                || address.is_unicast_link_local()
-        }
-    };
-    !is_ours
+    !(is_private(address) || address.to_canonical().is_unspecified())
 }
 
 #[cfg(test)]
