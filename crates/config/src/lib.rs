@@ -41,6 +41,7 @@ mod position;
 mod proxy;
 mod review;
 mod scope;
+mod secret_file;
 mod size;
 mod stage;
 mod suggestion;

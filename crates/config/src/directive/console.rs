@@ -8,7 +8,6 @@ use portolan_proto::Name;
 
 use crate::address::ListenAddress;
 use crate::diagnostic::ConfigError;
-use crate::directive::docker_cluster::secret::read_file;
 use crate::directive::forward::AllowFrom;
 use crate::directive::forward::property::read_allow_from;
 use crate::directive::health::read_address;
@@ -18,6 +17,7 @@ use crate::form::Property;
 use crate::form::Shape;
 use crate::position::Located;
 use crate::scope::Scope;
+use crate::secret_file::read_file;
 use crate::token::Directive;
 use crate::words::Words;
 

@@ -7,7 +7,7 @@ mod check;
 mod cluster;
 mod environment;
 mod names;
-pub(crate) mod secret;
+mod secret;
 mod values;
 
 use std::fmt;

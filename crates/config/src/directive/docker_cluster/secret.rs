@@ -1,14 +1,12 @@
 //! The secrets of a cluster, which no message and no log may show.
 
 use std::fmt;
-use std::fs;
-use std::fs::File;
-use std::io;
-use std::io::Read as _;
 use std::path::Path;
 
 use crate::position::Position;
 use crate::scope::Scope;
+use crate::secret_file::ReadError;
+use crate::secret_file::read_file;
 use crate::token::Token;
 
 /// Where a key that encrypts what members say comes from. Not shown.
@@ -40,15 +38,9 @@ pub(crate) enum SecretError {
 /// Why a file gives no secrets.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileError {
-    /// The system says no.
-    #[error("cannot read it: {0} (it must be there and readable for this server's user)")]
-    Io(#[from] io::Error),
-    /// A directory, or a device or a pipe, which could block.
-    #[error("not a regular file")]
-    NotRegular,
-    /// Longer than [`MAX_FILE_LENGTH`].
-    #[error("larger than {MAX_FILE_LENGTH} octets")]
-    TooLarge,
+    /// It cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
     /// No line has anything in it.
     #[error("there is no secret in it: {FILE_RULE}")]
     Empty,
@@ -187,23 +179,9 @@ fn of_variable(value: &str) -> Result<Vec<ClusterSecret>, String> {
 /// The secrets of a file that a variable or a property names.
 fn of_file(what: &str, path: &str) -> Result<Vec<ClusterSecret>, String> {
     read_file(Path::new(path))
+        .map_err(FileError::from)
         .and_then(|octets| read_lines(&octets))
         .map_err(|problem| format!("invalid {what}: {path}: {problem}"))
-}
-
-/// Reads a file that is not too long.
-pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
-    if !fs::metadata(path)?.is_file() {
-        return Err(FileError::NotRegular);
-    }
-    let mut octets = Vec::new();
-    File::open(path)?
-        .take(MAX_FILE_LENGTH + 1)
-        .read_to_end(&mut octets)?;
-    if octets.len() as u64 > MAX_FILE_LENGTH {
-        return Err(FileError::TooLarge);
-    }
-    Ok(octets)
 }
 
 /// Reads one secret a line; empty lines do not matter.
@@ -240,9 +218,6 @@ const MIN_PASSPHRASE: usize = 8;
 
 /// So many secrets may a file hold.
 const MAX_SECRETS: usize = 16;
-
-/// So long, in octets, may a file with secrets be.
-const MAX_FILE_LENGTH: u64 = 64 * 1024;
 
 /// What a file with secrets looks like.
 const FILE_RULE: &str =
