@@ -6,7 +6,9 @@ use portolan_proto::Name;
 
 use super::Publish;
 use super::PublishDomain;
-use super::PublishServer;
+use super::PublishOwnership;
+use super::PublishProvider;
+use super::PublishUrl;
 use super::read;
 use super::read_all;
 use super::values;
@@ -14,41 +16,6 @@ use crate::diagnostic::ConfigError;
 use crate::key::DEFAULT_PORT;
 use crate::scope::Scope;
 use crate::words::Words;
-
-/// What a publisher speaks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PublishProvider {
-    /// Dynamic updates.
-    Rfc2136,
-    /// Cloudflare's API.
-    Cloudflare,
-    /// Gandi's API.
-    Gandi,
-    /// The webhook protocol of external-dns.
-    Webhook,
-}
-
-/// Where an API is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PublishUrl {
-    /// Whether it is HTTPS.
-    pub is_encrypted: bool,
-    /// The server.
-    pub server: PublishServer,
-    /// The path, without a final slash.
-    pub path: String,
-}
-
-/// What says that a record is ours.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PublishOwnership {
-    /// A TXT record.
-    Txt,
-    /// Its comment.
-    Comment,
-    /// Only the memory of the process.
-    None,
-}
 
 /// The port of DNS over TLS (RFC 9103 §7.3).
 const TLS_PORT: u16 = 853;

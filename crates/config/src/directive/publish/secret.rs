@@ -8,7 +8,6 @@ use portolan_proto::Name;
 use portolan_tsig::Algorithm;
 use portolan_tsig::Key;
 
-use super::PublishKey;
 use crate::diagnostic::ConfigError;
 use crate::directive::tsig;
 use crate::directive::tsig::key_file;
@@ -16,6 +15,15 @@ use crate::scope::Scope;
 use crate::token::Directive;
 use crate::token::Token;
 use crate::words::Words;
+
+/// What messages are signed with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublishKey {
+    /// The key, as it was read.
+    pub key: Key,
+    /// The file that has its secret, if one has.
+    pub file: Option<PathBuf>,
+}
 
 /// A key as `key` names it, without its secret.
 pub(super) struct Named {
