@@ -8,6 +8,8 @@
 //! it has not taken; they go on the next one. Redirections are not followed and
 //! cookies not kept.
 
+mod message;
+
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -15,21 +17,12 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use http_body_util::BodyExt as _;
 use http_body_util::Full;
-use http_body_util::Limited;
-use hyper::HeaderMap;
 use hyper::Method;
 use hyper::Request;
-use hyper::Response;
-use hyper::StatusCode;
-use hyper::body::Body;
-use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper::header;
 use hyper::rt::Executor;
@@ -56,15 +49,16 @@ use crate::upstream::stream::connection::DIAL_TIMEOUT;
 use crate::upstream::stream::connection::SILENCE;
 use crate::upstream::stream::connections::Limits;
 use crate::upstream::stream::dial::Dialer;
+use crate::upstream::stream::https::message::MEDIA_TYPE;
+use crate::upstream::stream::https::message::age;
+use crate::upstream::stream::https::message::base64url;
+use crate::upstream::stream::https::message::check;
+use crate::upstream::stream::https::message::http_fault;
+use crate::upstream::stream::https::message::read_body;
+use crate::upstream::stream::https::message::uri;
 use crate::upstream::stream::large_responses::LARGE_RESPONSES;
 use crate::upstream::stream::large_responses::ResponseMemory;
 use crate::upstream::stream::tcp::read;
-
-/// Media type of DNS messages (RFC 8484 §6).
-const MEDIA_TYPE: &str = "application/dns-message";
-
-/// Most octets of a response that are read: the longest message.
-const MAX_MESSAGE: usize = 65_535;
 
 /// Most connections that may decline one query.
 const MAX_DECLINED: u32 = 4;
@@ -497,69 +491,6 @@ fn lock(usage: &Mutex<Usage>) -> MutexGuard<'_, Usage> {
     usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Where queries to a server are put.
-fn uri(server_name: &ServerName<'_>, port: u16) -> String {
-    let host = match server_name {
-        ServerName::IpAddress(address) => match std::net::IpAddr::from(*address) {
-            std::net::IpAddr::V4(address) => address.to_string(),
-            std::net::IpAddr::V6(address) => format!("[{address}]"),
-        },
-        name => name.to_str().into_owned(),
-    };
-    if port == 443 {
-        format!("https://{host}/dns-query")
-    } else {
-        format!("https://{host}:{port}/dns-query")
-    }
-}
-
-/// Reads a response, a large one once there is memory. One that does not say
-/// how long it is may be the longest.
-async fn read_body<B>(body: B, memory: &'static ResponseMemory) -> Result<Vec<u8>, Fault>
-where
-    B: Body<Data = Bytes>,
-    B::Error: Into<Box<dyn Error + Send + Sync>>,
-{
-    let length = body.size_hint().upper();
-    let length = length.and_then(|length| u16::try_from(length).ok());
-    let reading = Limited::new(body, MAX_MESSAGE).collect();
-    // From here on it is passed on without a pause.
-    let (body, _reservation) = memory.read(length.unwrap_or(u16::MAX), reading).await;
-    let body = body.map_err(|error| http_fault(error.to_string()))?;
-    Ok(body.to_bytes().into())
-}
-
-/// Refuses what is no DNS response.
-fn check(response: &Response<Incoming>) -> Result<(), Fault> {
-    if response.status() != StatusCode::OK {
-        return Err(http_fault(format!("status {}", response.status())));
-    }
-    let media_type = response
-        .headers()
-        .get(header::CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok())
-        .and_then(|value| value.split(';').next())
-        .map(str::trim);
-    match media_type {
-        Some(found) if found.eq_ignore_ascii_case(MEDIA_TYPE) => Ok(()),
-        found => Err(http_fault(format!("content type {found:?}"))),
-    }
-}
-
-/// For how many seconds a response was in caches on its way (RFC 9111 §5.1).
-fn age(headers: &HeaderMap) -> u32 {
-    let value = headers.get(header::AGE);
-    let value = value.and_then(|value| value.to_str().ok()).map(str::trim);
-    value.map_or(0, |value| match value.parse() {
-        Ok(age) => age,
-        // RFC 9111 §1.2.2: what is too large is as large as can be.
-        Err(_) if value.bytes().all(|octet| octet.is_ascii_digit()) && !value.is_empty() => {
-            u32::MAX
-        }
-        Err(_) => 0,
-    })
-}
-
 /// The fault of a request without a response.
 fn lost(error: hyper::Error) -> Fault {
     let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
@@ -582,11 +513,6 @@ fn is_declined(error: &h2::Error) -> bool {
     error.is_remote() && (is_orderly || is_refused)
 }
 
-/// A fault of HTTP.
-fn http_fault(reason: String) -> Fault {
-    Fault::new(Step::Read, Cause::Http(reason.into()))
-}
-
 /// An error with its causes.
 fn text(error: &dyn Error) -> String {
     let mut text = error.to_string();
@@ -597,91 +523,4 @@ fn text(error: &dyn Error) -> String {
         source = cause.source();
     }
     text
-}
-
-/// Base 64 for URLs, without padding (RFC 4648 §5, RFC 8484 §6).
-fn base64url(octets: &[u8]) -> String {
-    URL_SAFE_NO_PAD.encode(octets)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::convert::Infallible;
-    use std::pin::Pin;
-    use std::task::Context;
-    use std::task::Poll;
-
-    use hyper::body::Frame;
-    use tokio::time::timeout;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_large_response_is_read_once_there_is_room() {
-        let memory: &'static ResponseMemory = Box::leak(Box::new(ResponseMemory::new(70_000)));
-        let body = |length| Full::new(Bytes::from(vec![7; length]));
-        let (_, taken) = memory.read(10_000, std::future::ready(())).await;
-        for length in [0, 4_095, 60_000] {
-            let octets = read_body(body(length), memory).await.unwrap();
-            assert_eq!(octets, vec![7; length]);
-        }
-        assert_eq!(memory.free(), 60_000, "what was read leaves its memory");
-        let wait = Duration::from_secs(9);
-        let read = timeout(wait, read_body(body(60_001), memory)).await;
-        read.unwrap_err();
-        let unknown = || Unknown(body(100));
-        let read = timeout(wait, read_body(unknown(), memory)).await;
-        read.unwrap_err();
-        drop(taken);
-        for octets in [
-            read_body(unknown(), memory).await.unwrap(),
-            read_body(body(100), memory).await.unwrap(),
-        ] {
-            assert_eq!(octets, [7; 100]);
-        }
-        // What is longer than a message is refused.
-        read_body(body(65_536), memory).await.unwrap_err();
-        assert_eq!(memory.free(), 70_000);
-    }
-
-    /// A body that does not say how long it is.
-    struct Unknown(Full<Bytes>);
-
-    impl Body for Unknown {
-        type Data = Bytes;
-        type Error = Infallible;
-
-        fn poll_frame(
-            mut self: Pin<&mut Self>,
-            context: &mut Context<'_>,
-        ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-            Pin::new(&mut self.0).poll_frame(context)
-        }
-    }
-
-    #[test]
-    fn base64url_is_that_of_the_rfc() {
-        // RFC 8484 §4.1.1: the query for www.example.com.
-        let query = b"\0\0\x01\0\0\x01\0\0\0\0\0\0\x03www\x07example\x03com\0\0\x01\0\x01";
-        assert_eq!(
-            base64url(query),
-            "AAABAAABAAAAAAAAA3d3dwdleGFtcGxlA2NvbQAAAQAB"
-        );
-        for (octets, text) in [(&b"f"[..], "Zg"), (b"fo", "Zm8"), (b"\xff\xfe", "__4")] {
-            assert_eq!(base64url(octets), text);
-        }
-    }
-
-    #[test]
-    fn queries_are_put_where_rfc_8484_says() {
-        for (name, port, expected) in [
-            ("dns.example", 443, "https://dns.example/dns-query"),
-            ("dns.example", 8443, "https://dns.example:8443/dns-query"),
-            ("192.0.2.53", 443, "https://192.0.2.53/dns-query"),
-            ("2001:db8::53", 443, "https://[2001:db8::53]/dns-query"),
-        ] {
-            let name = ServerName::try_from(name).unwrap();
-            assert_eq!(uri(&name, port), expected);
-        }
-    }
 }
