@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::follow::Handle;
+use crate::outlet::Handle;
 
 /// A scratch directory and what the tasks count.
 pub(crate) struct World<F> {

@@ -25,6 +25,7 @@
 mod fixture;
 mod follow;
 pub mod hosts;
+mod outlet;
 mod paths;
 mod points;
 mod read;
@@ -33,8 +34,8 @@ pub mod traefik;
 mod watch;
 pub mod zones;
 
-pub use follow::Handle;
 pub use hosts::Config;
 pub use hosts::Families;
 pub use hosts::HostsTask;
 pub use hosts::InlineLine;
+pub use outlet::Handle;

@@ -14,9 +14,7 @@ use tracing::info;
 use tracing::warn;
 
 use crate::follow::Follower;
-use crate::follow::Handle;
 use crate::follow::Look;
-use crate::follow::Outlet;
 use crate::follow::Stopped;
 use crate::follow::Target;
 use crate::follow::spawn;
@@ -29,6 +27,8 @@ use crate::hosts::parse::Options;
 use crate::hosts::parse::Parsed;
 use crate::hosts::parse::parse_file;
 use crate::hosts::parse::parse_lines;
+use crate::outlet::Handle;
+use crate::outlet::Outlet;
 use crate::paths::Directories;
 use crate::paths::Selection;
 

@@ -35,12 +35,12 @@ use super::routers;
 use super::routers::FileError;
 use super::routers::Parsed;
 use crate::follow::Follower;
-use crate::follow::Handle;
 use crate::follow::Look;
-use crate::follow::Outlet;
 use crate::follow::Stopped;
 use crate::follow::Target;
 use crate::follow::spawn;
+use crate::outlet::Handle;
+use crate::outlet::Outlet;
 use crate::paths::Directories;
 use crate::paths::Selection;
 
