@@ -33,6 +33,7 @@ mod pipeline;
 mod place;
 mod pools;
 mod privileges;
+mod process;
 mod publish;
 mod readers;
 mod readiness;

@@ -14,8 +14,8 @@ use tokio::runtime::{Builder, Handle};
 use crate::cli::{Options, PublishArgs};
 use crate::load::Origin;
 use crate::parts::Parts;
+use crate::process;
 use crate::publish::{Gatherer, lead};
-use crate::run;
 use crate::source::Source;
 use crate::terminal::complain;
 
@@ -51,13 +51,13 @@ fn try_publish(options: &Options, args: &PublishArgs) -> anyhow::Result<Ending> 
         "'confirm' asks a running server: leave out --once and --withdraw"
     );
     let loaded = Origin::find(options)?.load(options.port)?;
-    let log = run::start_log(options, &loaded.config)?;
-    run::warn(&loaded);
+    let log = process::start_log(options, &loaded.config)?;
+    process::warn(&loaded);
     let runtime = Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()?;
-    let ending = runtime.block_on(cycles(&loaded.config, args, &run::metrics(&log)?));
+    let ending = runtime.block_on(cycles(&loaded.config, args, &process::metrics(&log)?));
     log.flush(FLUSH);
     runtime.shutdown_background();
     ending

@@ -3,7 +3,6 @@
 mod digests;
 mod reload;
 
-use std::backtrace::Backtrace;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -16,22 +15,22 @@ use anyhow::Context as _;
 use portolan_config::{Config, Loaded};
 use portolan_telemetry::admin::{Admin, Services};
 use portolan_telemetry::errors::GoDuration;
-use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
-use portolan_telemetry::metrics::{BuildInfo, Metrics};
 use portolan_telemetry::readiness::Readiness;
-use prometheus::IntCounter;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 use tokio::time::MissedTickBehavior;
 
 use self::digests::{Digests, ReloadCounters};
 use crate::addresses;
-use crate::cli::{LogFormat, Options};
+use crate::cli::Options;
 use crate::console::Console;
 use crate::generation::{Generation, Plan};
 use crate::load::Origin;
 use crate::parts::{Parts, cores};
 use crate::privileges::{Belongings, Descent};
+use crate::process::{
+    banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn, write_pid,
+};
 use crate::signals::{Request, Signals};
 use crate::terminal::complain;
 use crate::yielding::Yielding;
@@ -124,40 +123,6 @@ fn try_serve(options: &Options) -> anyhow::Result<ExitCode> {
     control.shutdown_timeout(TASKS_GRACE);
     queries.shutdown_timeout(TASKS_GRACE);
     code
-}
-
-/// Starts the log.
-pub(crate) fn start_log(options: &Options, config: &Config) -> anyhow::Result<LogGuard> {
-    Ok(log::init(log::LogConfig {
-        format: match options.log_format {
-            LogFormat::Json => log::LogFormat::Json,
-            LogFormat::Text => log::LogFormat::Text,
-        },
-        debug: debug(config),
-        quiet: options.quiet,
-    })?)
-}
-
-/// The metrics of the process.
-pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<Metrics> {
-    Ok(Metrics::new(
-        &BuildInfo {
-            version: version::VERSION.to_owned(),
-            revision: version::REVISION.to_owned(),
-            compiler: version::COMPILER.to_owned(),
-        },
-        log.dropped_lines(),
-    )?)
-}
-
-/// A runtime with named threads.
-fn runtime(name: &str, threads: usize) -> Builder {
-    let mut builder = Builder::new_multi_thread();
-    builder
-        .worker_threads(threads)
-        .thread_name(name)
-        .enable_all();
-    builder
 }
 
 // === impl Supervisor ===
@@ -402,61 +367,5 @@ impl Supervisor {
         self.parts.tasks.close();
         drop(tokio::time::timeout(TASKS_GRACE, self.parts.tasks.wait()).await);
         code
-    }
-}
-
-/// Writes the process id; without that, the server serves all the same.
-fn write_pid(path: &Path) {
-    if let Err(error) = fs::write(path, format!("{}\n", std::process::id())) {
-        tracing::error!(path = %path.display(), %error, "cannot write the pid file");
-    }
-}
-
-/// Whether a server block asks for debug messages.
-fn debug(config: &Config) -> bool {
-    config
-        .blocks
-        .iter()
-        .any(|block| block.value.debug.is_some())
-}
-
-/// Whether a server block asks for the stack of a panic.
-fn stacktrace(config: &Config) -> bool {
-    let errors = config
-        .blocks
-        .iter()
-        .filter_map(|block| block.value.errors.as_ref());
-    errors.into_iter().any(|errors| errors.value.stacktrace)
-}
-
-/// Counts and logs panics. They end at most the task that had them.
-fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
-    std::panic::set_hook(Box::new(move |panic| {
-        panics.inc();
-        portolan_cluster::note_panic();
-        if stacktrace.load(Ordering::Relaxed) {
-            let stack = Backtrace::force_capture();
-            tracing::error!(plugin = "errors", %stack, "panic: {panic}");
-        } else {
-            tracing::error!(plugin = "errors", "panic: {panic}");
-        }
-    }));
-}
-
-/// Logs what the configuration has that is legal and likely not meant.
-pub(crate) fn warn(loaded: &Loaded) {
-    for warning in &loaded.warnings {
-        tracing::warn!("{warning}");
-    }
-}
-
-/// Prints which zones are served where, and the version, which scripts wait
-/// for.
-fn banner(zones: &[String]) {
-    for zone in zones {
-        tracing::info!(target: "banner", "{zone}");
-    }
-    for line in version::lines() {
-        tracing::info!(target: "banner", "{line}");
     }
 }

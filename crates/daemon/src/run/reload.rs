@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use portolan_config::Loaded;
 
-use super::{Supervisor, warn};
+use super::Supervisor;
 use crate::load::LoadError;
+use crate::process::warn;
 
 /// How long new sources may delay a reload; the old ones serve meanwhile.
 const RELOAD_PATIENCE: Duration = Duration::from_secs(5);

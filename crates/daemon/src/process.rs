@@ -1,0 +1,107 @@
+//! What is set up once for the process: log, metrics, runtimes, the hook for panics.
+
+use std::backtrace::Backtrace;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use portolan_config::{Config, Loaded};
+use portolan_telemetry::log;
+use portolan_telemetry::log::LogGuard;
+use portolan_telemetry::metrics::{BuildInfo, Metrics};
+use prometheus::IntCounter;
+use tokio::runtime::Builder;
+
+use crate::cli::{LogFormat, Options};
+use crate::version;
+
+/// Starts the log.
+pub(crate) fn start_log(options: &Options, config: &Config) -> anyhow::Result<LogGuard> {
+    Ok(log::init(log::LogConfig {
+        format: match options.log_format {
+            LogFormat::Json => log::LogFormat::Json,
+            LogFormat::Text => log::LogFormat::Text,
+        },
+        debug: debug(config),
+        quiet: options.quiet,
+    })?)
+}
+
+/// The metrics of the process.
+pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<Metrics> {
+    Ok(Metrics::new(
+        &BuildInfo {
+            version: version::VERSION.to_owned(),
+            revision: version::REVISION.to_owned(),
+            compiler: version::COMPILER.to_owned(),
+        },
+        log.dropped_lines(),
+    )?)
+}
+
+/// A runtime with named threads.
+pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder
+        .worker_threads(threads)
+        .thread_name(name)
+        .enable_all();
+    builder
+}
+
+/// Writes the process id; without that, the server serves all the same.
+pub(crate) fn write_pid(path: &Path) {
+    if let Err(error) = fs::write(path, format!("{}\n", std::process::id())) {
+        tracing::error!(path = %path.display(), %error, "cannot write the pid file");
+    }
+}
+
+/// Whether a server block asks for debug messages.
+pub(crate) fn debug(config: &Config) -> bool {
+    config
+        .blocks
+        .iter()
+        .any(|block| block.value.debug.is_some())
+}
+
+/// Whether a server block asks for the stack of a panic.
+pub(crate) fn stacktrace(config: &Config) -> bool {
+    let errors = config
+        .blocks
+        .iter()
+        .filter_map(|block| block.value.errors.as_ref());
+    errors.into_iter().any(|errors| errors.value.stacktrace)
+}
+
+/// Counts and logs panics. They end at most the task that had them.
+pub(crate) fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
+    std::panic::set_hook(Box::new(move |panic| {
+        panics.inc();
+        portolan_cluster::note_panic();
+        if stacktrace.load(Ordering::Relaxed) {
+            let stack = Backtrace::force_capture();
+            tracing::error!(plugin = "errors", %stack, "panic: {panic}");
+        } else {
+            tracing::error!(plugin = "errors", "panic: {panic}");
+        }
+    }));
+}
+
+/// Logs what the configuration has that is legal and likely not meant.
+pub(crate) fn warn(loaded: &Loaded) {
+    for warning in &loaded.warnings {
+        tracing::warn!("{warning}");
+    }
+}
+
+/// Prints which zones are served where, and the version, which scripts wait
+/// for.
+pub(crate) fn banner(zones: &[String]) {
+    for zone in zones {
+        tracing::info!(target: "banner", "{zone}");
+    }
+    for line in version::lines() {
+        tracing::info!(target: "banner", "{line}");
+    }
+}
