@@ -8,7 +8,8 @@ mod sound;
 
 use smallvec::SmallVec;
 
-use crate::query::{RawRecord, name_length, skip_name};
+use crate::qname::name_length;
+use crate::query::{RawRecord, skip_name};
 use crate::{
     Class, Ede, Edns, Flags, HEADER_LEN, MAX_NAME, Name, OPTION_EDE, OPTION_TCP_KEEPALIVE, Qname,
     Rcode, Rtype,
