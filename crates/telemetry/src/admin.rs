@@ -14,6 +14,7 @@
 
 mod address;
 mod connection;
+mod engine;
 mod health;
 mod readers;
 mod route;
@@ -29,7 +30,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{self, Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use axum::Router;
@@ -37,11 +37,8 @@ use prometheus::IntGauge;
 use socket2::Socket;
 use thiserror::Error;
 use tokio::net::{TcpListener, UnixListener};
-use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
-use tokio::time;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{error, info};
 
 use crate::metrics::{Metrics, prometheus};
@@ -49,6 +46,7 @@ use crate::readiness::Readiness;
 
 use self::address::Listen;
 use self::connection::{Listener, Source};
+use self::engine::Engine;
 use self::health::{HealthMetrics, SelfPoll};
 use self::sharing::PortSharing;
 
@@ -188,19 +186,6 @@ struct Listening {
     router: watch::Sender<Router>,
     /// Ends it.
     stop: CancellationToken,
-}
-
-/// The thread that serves, and its runtime.
-#[derive(Debug)]
-struct Engine {
-    /// Spawns tasks on the thread.
-    runtime: Handle,
-    /// The tasks there are.
-    tasks: TaskTracker,
-    /// Ends the thread.
-    stop: CancellationToken,
-    /// The thread, until it is joined.
-    thread: Option<JoinHandle<()>>,
 }
 
 /// How long connections may take to end when their listener is closed.
@@ -514,53 +499,6 @@ impl Listening {
         // connections that are meant for the address that replaces it. An error
         // means that it is closed already.
         let _ = self.socket.shutdown(Shutdown::Both);
-    }
-}
-
-// === impl Engine ===
-
-impl Engine {
-    /// Starts the thread.
-    fn start() -> io::Result<Self> {
-        let runtime = Builder::new_current_thread()
-            .enable_io()
-            .enable_time()
-            .build()?;
-        let handle = runtime.handle().clone();
-        let tasks = TaskTracker::new();
-        let stop = CancellationToken::new();
-        let (tracked, stopped) = (tasks.clone(), stop.clone());
-        let serve = async move {
-            stopped.cancelled().await;
-            tracked.close();
-            // What has not ended by then ends with the runtime.
-            let _ = time::timeout(CLOSE_GRACE * 2, tracked.wait()).await;
-        };
-        let thread = thread::Builder::new()
-            .name("admin".to_owned())
-            .spawn(move || runtime.block_on(serve))?;
-        Ok(Self {
-            runtime: handle,
-            tasks,
-            stop,
-            thread: Some(thread),
-        })
-    }
-
-    /// Runs `task` on the thread.
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn_on(task, &self.runtime);
-    }
-}
-
-impl Drop for Engine {
-    /// Ends the thread, within twice [`CLOSE_GRACE`].
-    fn drop(&mut self) {
-        self.stop.cancel();
-        if let Some(thread) = self.thread.take() {
-            // A panic of the thread was reported when it happened.
-            let _ = thread.join();
-        }
     }
 }
 

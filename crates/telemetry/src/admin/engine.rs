@@ -1,0 +1,71 @@
+//! The thread that serves the endpoints, and its runtime.
+
+use std::io;
+use std::thread::{self, JoinHandle};
+
+use tokio::runtime::{Builder, Handle};
+use tokio::time;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::CLOSE_GRACE;
+
+/// The thread that serves, and its runtime.
+#[derive(Debug)]
+pub(super) struct Engine {
+    /// Spawns tasks on the thread.
+    pub(super) runtime: Handle,
+    /// The tasks there are.
+    tasks: TaskTracker,
+    /// Ends the thread.
+    pub(super) stop: CancellationToken,
+    /// The thread, until it is joined.
+    thread: Option<JoinHandle<()>>,
+}
+
+// === impl Engine ===
+
+impl Engine {
+    /// Starts the thread.
+    pub(super) fn start() -> io::Result<Self> {
+        let runtime = Builder::new_current_thread()
+            .enable_io()
+            .enable_time()
+            .build()?;
+        let handle = runtime.handle().clone();
+        let tasks = TaskTracker::new();
+        let stop = CancellationToken::new();
+        let (tracked, stopped) = (tasks.clone(), stop.clone());
+        let serve = async move {
+            stopped.cancelled().await;
+            tracked.close();
+            // What has not ended by then ends with the runtime.
+            let _ = time::timeout(CLOSE_GRACE * 2, tracked.wait()).await;
+        };
+        let thread = thread::Builder::new()
+            .name("admin".to_owned())
+            .spawn(move || runtime.block_on(serve))?;
+        Ok(Self {
+            runtime: handle,
+            tasks,
+            stop,
+            thread: Some(thread),
+        })
+    }
+
+    /// Runs `task` on the thread.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn_on(task, &self.runtime);
+    }
+}
+
+impl Drop for Engine {
+    /// Ends the thread, within twice [`CLOSE_GRACE`].
+    fn drop(&mut self) {
+        self.stop.cancel();
+        if let Some(thread) = self.thread.take() {
+            // A panic of the thread was reported when it happened.
+            let _ = thread.join();
+        }
+    }
+}
