@@ -3,6 +3,7 @@
 mod fetcher;
 pub(crate) mod in_flight;
 mod lane_query;
+mod loop_timer;
 pub(crate) mod loops;
 mod outlook;
 

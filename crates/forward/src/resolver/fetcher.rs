@@ -11,8 +11,8 @@ use portolan_proto::Qname;
 use tokio::sync::SemaphorePermit;
 
 use super::in_flight::InFlight;
-use super::in_flight::LoopTimer;
 use super::in_flight::Outcome;
+use super::loop_timer::LoopTimer;
 use super::loops::Asker;
 use super::loops::Loops;
 use super::loops::SUSPICIOUS;

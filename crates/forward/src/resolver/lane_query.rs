@@ -14,7 +14,7 @@ use crate::Question;
 use crate::question;
 use crate::question::Reading;
 use crate::resolver::in_flight::InFlightGuard;
-use crate::resolver::in_flight::LoopTimer;
+use crate::resolver::loop_timer::LoopTimer;
 use crate::stanza::FirstAttempt;
 use crate::upstream::udp::Begun;
 
