@@ -1,5 +1,6 @@
 //! Metrics of forwarding and caching, under the names dashboards know.
 
+mod cache;
 mod tally;
 
 use std::fmt;
@@ -14,12 +15,14 @@ use prometheus::HistogramOpts;
 use prometheus::HistogramVec;
 use prometheus::IntCounter;
 use prometheus::IntCounterVec;
-use prometheus::IntGauge;
-use prometheus::IntGaugeVec;
 use prometheus::Opts;
 use prometheus::Registry;
 use prometheus::core::Collector;
 
+use cache::CacheFamilies;
+
+pub(crate) use cache::CacheMetrics;
+pub(crate) use cache::StoreMetrics;
 pub(crate) use tally::UpstreamTally;
 
 /// All metrics of this crate. Cloning shares them.
@@ -67,28 +70,6 @@ struct OldFamilies {
     health_failures: IntCounterVec,
 }
 
-/// The families of the cache.
-struct CacheFamilies {
-    /// Entries held.
-    entries: IntGaugeVec,
-    /// Octets that they take.
-    size: IntGaugeVec,
-    /// Answers from the cache.
-    hits: IntCounterVec,
-    /// Entries that had to make room.
-    evictions: IntCounterVec,
-    /// Questions put to the cache.
-    requests: IntCounterVec,
-    /// Questions it had no answer to.
-    misses: IntCounterVec,
-    /// Refreshes before expiry.
-    prefetches: IntCounterVec,
-    /// Responses not kept because they answer another question.
-    drops: IntCounterVec,
-    /// Answers from expired entries.
-    stale: IntCounterVec,
-}
-
 /// Handles of one upstream.
 #[derive(Debug)]
 pub(crate) struct UpstreamMetrics {
@@ -132,38 +113,6 @@ struct AnswerMetrics {
     responses: IntCounter,
     /// Time to an answer, under both names.
     durations: [Histogram; 2],
-}
-
-/// Handles of one cache.
-#[derive(Clone, Debug)]
-pub(crate) struct CacheMetrics {
-    /// Of the positive answers.
-    pub(crate) success: StoreMetrics,
-    /// Of the negative answers.
-    pub(crate) denial: StoreMetrics,
-    /// Questions.
-    pub(crate) requests: IntCounter,
-    /// Questions without an answer.
-    pub(crate) misses: IntCounter,
-    /// Refreshes before expiry.
-    pub(crate) prefetches: IntCounter,
-    /// Responses that answer another question.
-    pub(crate) drops: IntCounter,
-    /// Answers from expired entries.
-    pub(crate) stale: IntCounter,
-}
-
-/// Handles of one half of a cache.
-#[derive(Clone, Debug)]
-pub(crate) struct StoreMetrics {
-    /// Entries held.
-    pub(crate) entries: IntGauge,
-    /// Octets that they take.
-    pub(crate) size: IntGauge,
-    /// Answers.
-    pub(crate) hits: IntCounter,
-    /// Entries that made room.
-    pub(crate) evictions: IntCounter,
 }
 
 // === impl Families ===
@@ -298,26 +247,7 @@ impl Families {
 
     /// Handles of one cache.
     pub(crate) fn cache(&self, server: &str, zones: &str, view: &str) -> CacheMetrics {
-        let families = &self.inner.cache;
-        let labels = [server, zones, view];
-        let store = |kind| {
-            let labels = [server, kind, zones, view];
-            StoreMetrics {
-                entries: families.entries.with_label_values(&labels),
-                size: families.size.with_label_values(&labels),
-                hits: families.hits.with_label_values(&labels),
-                evictions: families.evictions.with_label_values(&labels),
-            }
-        };
-        CacheMetrics {
-            success: store("success"),
-            denial: store("denial"),
-            requests: families.requests.with_label_values(&labels),
-            misses: families.misses.with_label_values(&labels),
-            prefetches: families.prefetches.with_label_values(&labels),
-            drops: families.drops.with_label_values(&labels),
-            stale: families.stale.with_label_values(&labels),
-        }
+        self.inner.cache.handles(server, zones, view)
     }
 
     /// The upstreams that have sent questions back, and how many each.
@@ -368,54 +298,6 @@ impl OldFamilies {
                 "coredns_forward_healthcheck_failures_total",
                 "Failed probes of an upstream.",
                 &["to"],
-            )?,
-        })
-    }
-}
-
-// === impl CacheFamilies ===
-
-impl CacheFamilies {
-    /// Registers the families.
-    fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let stores = ["server", "type", "zones", "view"];
-        let whole = ["server", "zones", "view"];
-        let of_store = |name, help| counters(registry, name, help, &stores);
-        let of_cache = |name, help| counters(registry, name, help, &whole);
-        let gauges = |name, help| {
-            let gauges = IntGaugeVec::new(Opts::new(name, help), &stores)?;
-            keep(registry, gauges)
-        };
-        Ok(Self {
-            entries: gauges("coredns_cache_entries", "Entries in the cache.")?,
-            size: gauges(
-                "portolan_cache_size_bytes",
-                "Octets that the entries of the cache take.",
-            )?,
-            hits: of_store("coredns_cache_hits_total", "Answers from the cache.")?,
-            evictions: of_store(
-                "coredns_cache_evictions_total",
-                "Entries that made room for others.",
-            )?,
-            requests: of_cache(
-                "coredns_cache_requests_total",
-                "Questions put to the cache.",
-            )?,
-            misses: of_cache(
-                "coredns_cache_misses_total",
-                "Questions that the cache had no answer to.",
-            )?,
-            prefetches: of_cache(
-                "coredns_cache_prefetch_total",
-                "Entries refreshed before they expired.",
-            )?,
-            drops: of_cache(
-                "coredns_cache_drops_total",
-                "Responses not kept because they answer another question.",
-            )?,
-            stale: of_cache(
-                "coredns_cache_served_stale_total",
-                "Answers from entries that had expired.",
             )?,
         })
     }
