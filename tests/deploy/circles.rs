@@ -1,5 +1,9 @@
 //! No file of a crate needs another one that needs it: each can be read after those that
 //! it is built on.
+//!
+//! A file needs what it names by `crate::` and `super::`, and the children that it names. A
+//! module and its own children are one whole and no circle with each other: what a child takes
+//! from the modules above it does not count.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -58,12 +62,25 @@ impl Sources {
     fn imports(&self) -> Imports {
         let modules = self.modules.iter().filter(|(module, _)| !module.is_empty());
         let imported = modules.map(|(module, text)| {
-            let paths = imports(text, "crate::");
+            let mut paths = imports(text, "crate::");
+            let relative = imports(text, "super::");
+            paths.extend(relative.iter().map(|path| from_root(module, path)));
+            paths.extend(self.children_named_by(module, text).cloned());
             let found = paths.iter().filter_map(|path| self.module_of(path));
-            let others = found.filter(|other| other != module && !other.is_empty());
+            let others = found.filter(|other| !is_within(module, other));
             (module.clone(), others.map(str::to_owned).collect())
         });
         imported.collect()
+    }
+
+    /// The children of a module that its text takes something from.
+    fn children_named_by(&self, module: &str, text: &str) -> impl Iterator<Item = &String> {
+        let text = text.replace("self::", "");
+        self.modules.keys().filter(move |other| {
+            other.rsplit_once("::").is_some_and(|(parent, child)| {
+                parent == module && !imports(&text, &format!("{child}::")).is_empty()
+            })
+        })
     }
 }
 
@@ -78,9 +95,12 @@ fn read_modules(directory: &Path, parent: &str, modules: &mut BTreeMap<String, S
             ("", stem) => stem.to_owned(),
             (parent, stem) => format!("{parent}::{stem}"),
         };
+        if matches!(&*stem, "tests" | "testing" | "fixture" | "simulation") {
+            continue;
+        }
         if path.is_dir() {
             read_modules(&path, &name, modules);
-        } else if !matches!(&*stem, "tests" | "testing" | "fixture" | "simulation") {
+        } else {
             let text = fs::read_to_string(&path).expect("a source can be read");
             let (code, _) = text
                 .split_once("#[cfg(test)]\nmod tests {")
@@ -98,6 +118,13 @@ fn imports(text: &str, word: &str) -> Vec<String> {
     let is_path = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':');
     let mut paths = Vec::new();
     for (at, _) in text.match_indices(word) {
+        // It is the end of a longer word, or the middle of a path.
+        if text
+            .get(..at)
+            .is_some_and(|before| before.ends_with(is_path))
+        {
+            continue;
+        }
         let rest = text.get(at + word.len()..).unwrap_or_default();
         let end = rest.find(|c| !is_path(c)).unwrap_or(rest.len());
         let (path, behind) = rest.split_at(end);
@@ -119,6 +146,22 @@ fn imports(text: &str, word: &str) -> Vec<String> {
         }
     }
     paths
+}
+
+/// The path within the crate that `super::` and `path` stand for in a module.
+fn from_root(module: &str, path: &str) -> String {
+    let parent = module.rsplit_once("::").map_or("", |(parent, _)| parent);
+    match path.strip_prefix("super::") {
+        Some(further) => from_root(parent, further),
+        None if parent.is_empty() => path.to_owned(),
+        None => format!("{parent}::{path}"),
+    }
+}
+
+/// Whether a module is another one, or below it.
+fn is_within(module: &str, other: &str) -> bool {
+    let rest = module.strip_prefix(other);
+    other.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
 /// Modules that need each other, if there are any: what is left when those that need
@@ -144,10 +187,6 @@ fn no_two_files_need_each_other() {
     for entry in fs::read_dir(&crates).expect("the crates can be listed") {
         let name = entry.expect("an entry").file_name();
         let name = name.to_string_lossy();
-        // The list of directives names their modules, and their checks read the block made of it.
-        if name == "config" {
-            continue;
-        }
         let sources = Sources::read(&crates.join(&*name).join("src"));
         assert!(!sources.modules.is_empty(), "{name} has no modules");
         let circle = circle(sources.imports());
@@ -170,4 +209,35 @@ fn files_that_need_each_other_are_found() {
     };
     let circle = circle(sources.imports());
     assert_eq!(circle.keys().collect::<Vec<_>>(), ["a", "b::c"]);
+}
+
+#[test]
+fn relative_paths_are_followed() {
+    let found = circle_of(&[
+        ("a::b", "use super::c::Thing;"),
+        ("a::c", "use super::super::d::{One, Other};"),
+        ("d", "use self::e::Thing;"),
+        ("d::e", "use crate::a::b::Thing;"),
+    ]);
+    assert_eq!(found, ["a::b", "a::c", "d", "d::e"]);
+}
+
+#[test]
+fn a_module_and_its_children_are_no_circle() {
+    let found = circle_of(&[
+        ("a", "use self::b::Thing; use c::Other;"),
+        ("a::b", "use super::Whole;"),
+        ("a::c", "use crate::a::Whole; use super::b::Thing;"),
+    ]);
+    assert!(found.is_empty(), "{found:?}");
+}
+
+/// Those of some modules, each with its text, that need each other.
+fn circle_of(modules: &[(&str, &str)]) -> Vec<String> {
+    let owned = |&(name, text): &(&str, &str)| (name.to_owned(), text.to_owned());
+    let sources = Sources {
+        modules: modules.iter().map(owned).collect(),
+        exports: BTreeMap::new(),
+    };
+    circle(sources.imports()).into_keys().collect()
 }
