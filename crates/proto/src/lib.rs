@@ -11,13 +11,16 @@
 
 #![forbid(unsafe_code)]
 
+mod address;
 mod code;
 mod edns;
+mod flags;
 mod host_name;
 mod message;
 mod name;
 mod ordinary;
 mod padding;
+mod qname;
 mod query;
 mod rdata;
 mod reply;
@@ -25,15 +28,18 @@ mod response;
 mod rrset;
 mod signature;
 
+pub use address::{is_documentation, is_global, is_global_or_documentation, is_private, is_shared};
 pub use code::{Class, Ede, Opcode, Rcode, Rtype, UnknownMnemonic};
 pub use edns::{Edns, EdnsOptions, EdnsReply, append_options, write_option};
 pub use edns::{OPTION_EDE, OPTION_NSID, OPTION_SUBNET, OPTION_TCP_KEEPALIVE};
+pub use flags::Flags;
 pub use host_name::HostNameError;
 pub use message::{Message, MessageError, Record, Section};
 pub use name::{MAX_LABEL, MAX_NAME, Name, NameError};
 pub use ordinary::{Opt, Ordinary};
 pub use padding::{OPTION_PADDING, pad};
-pub use query::{Flags, HEADER_LEN, Qname, Query, ReadError};
+pub use qname::Qname;
+pub use query::{HEADER_LEN, Query, ReadError};
 pub use rdata::Rdata;
 pub use reply::{Reply, ReplyRecord};
 pub use response::{ResponseHead, ResponseWriter, Soa};

@@ -14,6 +14,7 @@
 
 mod address;
 mod connection;
+mod engine;
 mod health;
 mod readers;
 mod route;
@@ -29,7 +30,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{self, Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use axum::Router;
@@ -37,11 +37,8 @@ use prometheus::IntGauge;
 use socket2::Socket;
 use thiserror::Error;
 use tokio::net::{TcpListener, UnixListener};
-use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
-use tokio::time;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{error, info};
 
 use crate::metrics::{Metrics, prometheus};
@@ -49,14 +46,14 @@ use crate::readiness::Readiness;
 
 use self::address::Listen;
 use self::connection::{Listener, Source};
+use self::engine::Engine;
 use self::health::{HealthMetrics, SelfPoll};
 use self::sharing::PortSharing;
 
 pub use self::address::AddressError;
 pub use self::readers::Readers;
-pub use self::route::{Access, Handler, Method, Request, Response, Route};
+pub use self::route::{Access, Event, Handler, Method, Request, Response, Route};
 pub use self::socket::SOCKETS;
-pub use self::streams::Event;
 
 /// The admin endpoints of the process.
 #[derive(Debug)]
@@ -179,8 +176,6 @@ struct Fresh {
 /// A listener that is served.
 #[derive(Debug)]
 struct Listening {
-    /// The address as typed.
-    typed: String,
     /// The address it got.
     local: SocketAddr,
     /// Whether `/health` is found there.
@@ -191,19 +186,6 @@ struct Listening {
     router: watch::Sender<Router>,
     /// Ends it.
     stop: CancellationToken,
-}
-
-/// The thread that serves, and its runtime.
-#[derive(Debug)]
-struct Engine {
-    /// Spawns tasks on the thread.
-    runtime: Handle,
-    /// The tasks there are.
-    tasks: TaskTracker,
-    /// Ends the thread.
-    stop: CancellationToken,
-    /// The thread, until it is joined.
-    thread: Option<JoinHandle<()>>,
 }
 
 /// How long connections may take to end when their listener is closed.
@@ -353,7 +335,7 @@ impl Admin {
             info!(target: "plugin", "version endpoint listening on {typed}");
         }
         let router = routes::router(&serves, &self.services);
-        let listening = self.serve(typed, serves.contains(&Serves::Health), fresh, router);
+        let listening = self.serve(serves.contains(&Serves::Health), fresh, router);
         self.listening.insert(listen, listening);
     }
 
@@ -387,14 +369,6 @@ impl Admin {
         self.engine
             .spawn(Listener::new(listener, routes, stop).run());
         Ok(name)
-    }
-
-    /// The addresses served: as typed, and as the system gave them.
-    pub fn local_addrs(&self) -> Vec<(&str, SocketAddr)> {
-        let listening = self.listening.values();
-        listening
-            .map(|listening| (listening.typed.as_str(), listening.local))
-            .collect()
     }
 
     /// Listens on one address, if need be beside a listener that `plan` closes.
@@ -447,7 +421,7 @@ impl Admin {
     }
 
     /// Starts serving a listener.
-    fn serve(&self, typed: String, has_health: bool, fresh: Fresh, router: Router) -> Listening {
+    fn serve(&self, has_health: bool, fresh: Fresh, router: Router) -> Listening {
         let Fresh {
             listener,
             socket,
@@ -458,7 +432,6 @@ impl Admin {
         self.engine
             .spawn(Listener::new(Source::Port(listener), routes, stop.clone()).run());
         Listening {
-            typed,
             local,
             has_health,
             socket,
@@ -526,53 +499,6 @@ impl Listening {
         // connections that are meant for the address that replaces it. An error
         // means that it is closed already.
         let _ = self.socket.shutdown(Shutdown::Both);
-    }
-}
-
-// === impl Engine ===
-
-impl Engine {
-    /// Starts the thread.
-    fn start() -> io::Result<Self> {
-        let runtime = Builder::new_current_thread()
-            .enable_io()
-            .enable_time()
-            .build()?;
-        let handle = runtime.handle().clone();
-        let tasks = TaskTracker::new();
-        let stop = CancellationToken::new();
-        let (tracked, stopped) = (tasks.clone(), stop.clone());
-        let serve = async move {
-            stopped.cancelled().await;
-            tracked.close();
-            // What has not ended by then ends with the runtime.
-            let _ = time::timeout(CLOSE_GRACE * 2, tracked.wait()).await;
-        };
-        let thread = thread::Builder::new()
-            .name("admin".to_owned())
-            .spawn(move || runtime.block_on(serve))?;
-        Ok(Self {
-            runtime: handle,
-            tasks,
-            stop,
-            thread: Some(thread),
-        })
-    }
-
-    /// Runs `task` on the thread.
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn_on(task, &self.runtime);
-    }
-}
-
-impl Drop for Engine {
-    /// Ends the thread, within twice [`CLOSE_GRACE`].
-    fn drop(&mut self) {
-        self.stop.cancel();
-        if let Some(thread) = self.thread.take() {
-            // A panic of the thread was reported when it happened.
-            let _ = thread.join();
-        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! A file is taken whole or not at all. What it includes is handed in by whoever
 //! calls; nothing here reads a disk.
 
+mod cursor;
 mod data;
 mod entry;
 mod fault;
@@ -315,7 +316,7 @@ impl Reader<'_, '_> {
         if is_meta(rtype) {
             return Err((token.place, Fault::NoData(rtype)));
         }
-        let rdata = data::Data::read(rtype, rest, &scope.origin, token.place)?;
+        let rdata = cursor::Data::read(rtype, rest, &scope.origin, token.place)?;
         if let (Rtype::CNAME | Rtype::NS | Rtype::MX | Rtype::SRV, Some(target)) =
             (rtype, rest.last())
         {
@@ -428,7 +429,8 @@ impl Reader<'_, '_> {
         if range.count() > MAX_RECORDS - self.count {
             return Err((at, Fault::TooManyRecords(MAX_RECORDS)));
         }
-        let is_head = |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
+        let is_head =
+            |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
         // As BIND has it, one text in quotes is all the data, however many values it has.
         let is_one = rest.len() == rest.iter().take_while(is_head).count() + 2;
         let mut line = Vec::new();

@@ -7,7 +7,7 @@ mod check;
 mod cluster;
 mod environment;
 mod names;
-pub(crate) mod secret;
+mod secret;
 mod values;
 
 use std::fmt;
@@ -73,13 +73,11 @@ pub(crate) const FORM: Form = Form::new("docker-cluster").properties(&[
     Property::word("cluster_secret_file PATH").called("cluster.secret-file"),
 ]);
 
-pub(crate) use check::check_together;
-pub(crate) use check::warn_of_foreign_names;
 pub use cluster::Cluster;
-pub use cluster::ClusterAddress;
-pub use cluster::ClusterSeed;
 pub(crate) use environment::host_of_environment;
 pub use secret::ClusterSecret;
+pub use values::ClusterAddress;
+pub use values::ClusterSeed;
 
 /// Names from the labels of containers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -296,7 +294,7 @@ pub(crate) fn setup(
     }
     let position = &first.name.position;
     environment::apply(scope, position, &mut docker);
-    secret::apply(scope, position, secret_file.as_ref(), &mut docker.cluster);
+    docker.cluster.secrets = secret::find(scope, position, secret_file.as_ref());
     check::check(scope, position, &docker.cluster);
     Some(Located::new(docker, position))
 }

@@ -7,14 +7,13 @@ use portolan_proto::Name;
 use portolan_target::Target;
 use portolan_text::{Selector, SelectorError};
 
-use crate::catalog;
-use crate::diagnostic::{ConfigError, Sink};
-use crate::directive::ServerBlock;
+use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
 use crate::directive::fallthrough::Fallthrough;
 use crate::form::{Form, Part, Property, Shape};
 use crate::position::Located;
 use crate::scope::Scope;
+use crate::suggestion::suggestion;
 use crate::token::{Directive, Token};
 use crate::words::Words;
 
@@ -145,18 +144,6 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
     all
 }
 
-/// Warns of `publish_only` in a block without a publisher.
-pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
-    for gateway in &block.k8s_gateway {
-        if gateway.publish_only && block.publish.is_empty() {
-            sink.warn(
-                &gateway.position,
-                "'publish_only' has no publisher: add 'publish' to the block",
-            );
-        }
-    }
-}
-
 /// Reads one property.
 fn read_property(
     words: &mut Words<'_>,
@@ -223,7 +210,7 @@ fn read_kinds(
                 "'VirtualServer' is not read: give its names an Ingress or a DNSEndpoint",
             ),
             None => {
-                let nearest = catalog::suggestion(word, KINDS);
+                let nearest = suggestion(word, KINDS);
                 let message = format!(
                     "unknown resource '{word}'{nearest}: write any of {}",
                     KINDS.join(" ")

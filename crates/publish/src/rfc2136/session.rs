@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
 
-use portolan_proto::Class;
 use portolan_proto::Message;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
@@ -16,6 +13,7 @@ use portolan_transport::Stream;
 use portolan_tsig::Exchange;
 use portolan_tsig::Key;
 use portolan_tsig::Unverified;
+use portolan_tsig::unix_seconds;
 use portolan_zone::Broken;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
@@ -249,11 +247,7 @@ fn serial_of(message: &Message, apex: &Name) -> Result<u32, Failure> {
 
 /// A question about a name and type.
 pub(super) fn query(name: &Name, rtype: Rtype) -> Vec<u8> {
-    let (t, c) = (rtype.0.to_be_bytes(), Class::IN.0.to_be_bytes());
-    let question = [name.as_wire(), &t, &c].concat();
-    let mut octets = Vec::new();
-    ResponseWriter::query(&mut octets, rand::random(), 0, &question, None);
-    octets
+    ResponseWriter::query_about(rand::random(), 0, name, rtype)
 }
 
 /// The time of a server that refuses a signature because of the time, in seconds since 1970
@@ -265,13 +259,6 @@ fn clock(message: &[u8]) -> Option<i64> {
         return None;
     };
     ([e0, e1] == BADTIME).then_some(i64::from_be_bytes([0, 0, t0, t1, t2, t3, t4, t5]))
-}
-
-/// Seconds since 1970, as signatures have them.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-fn unix_seconds() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs())
 }
 
 /// Begins TLS as RFC 9103 §7.1 and §7.2 ask for it: the protocol `dot`, and version 1.3.

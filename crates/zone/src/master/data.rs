@@ -4,36 +4,23 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
 use data_encoding::BASE32HEX_NOPAD;
-use data_encoding::HEXLOWER_PERMISSIVE;
 use portolan_proto::Rtype;
 use portolan_text::base64;
 
 use super::Fault;
 use super::Place;
+use super::cursor::Data;
+use super::cursor::hex;
 use super::entry::Token;
 use super::mnemonic::algorithm;
 use super::mnemonic::certificate;
 use super::mnemonic::rtype_of;
-use super::name::read_name;
 use super::name::unescape;
 use super::service;
 use super::special;
 use super::time;
 use crate::fields;
 use crate::fields::Field;
-
-/// Reads the words of the data of one record.
-#[derive(Debug)]
-pub(crate) struct Data<'e, 't> {
-    /// The words that are not read yet.
-    tokens: &'e [Token<'t>],
-    /// What follows a name without a final dot.
-    origin: &'e [u8],
-    /// Where the last word that was read begins.
-    place: Place,
-    /// The data so far.
-    pub(crate) out: Vec<u8>,
-}
 
 // === impl Data ===
 
@@ -143,7 +130,8 @@ impl<'e, 't> Data<'e, 't> {
             Field::Hex => self.hex("hexadecimal digits")?,
             Field::Base64 => {
                 let text = self.joined("base 64")?;
-                let octets = base64(&text).ok_or_else(|| Fault::Expected("base 64", shown(&text)))?;
+                let octets =
+                    base64(&text).ok_or_else(|| Fault::Expected("base 64", shown(&text)))?;
                 self.out.extend_from_slice(&octets);
             }
             Field::Salt => {
@@ -155,7 +143,9 @@ impl<'e, 't> Data<'e, 't> {
             }
             Field::Hash => {
                 let hash = self.word("a hash in base 32", |text| {
-                    BASE32HEX_NOPAD.decode(&text.as_bytes().to_ascii_uppercase()).ok()
+                    BASE32HEX_NOPAD
+                        .decode(&text.as_bytes().to_ascii_uppercase())
+                        .ok()
                 })?;
                 self.with_length(&hash)?;
             }
@@ -170,37 +160,6 @@ impl<'e, 't> Data<'e, 't> {
             Field::Special => special::read(rtype, self)?,
         }
         Ok(())
-    }
-
-    /// The next word; `expected` is what is missing if there is none.
-    pub(crate) fn next(&mut self, expected: &'static str) -> Result<Token<'t>, Fault> {
-        let (token, rest) = self.tokens.split_first().ok_or(Fault::Missing(expected))?;
-        self.tokens = rest;
-        self.place = token.place;
-        Ok(*token)
-    }
-
-    /// The next word, if there is one, without reading it.
-    pub(crate) fn peek(&self) -> Option<&Token<'t>> {
-        self.tokens.first()
-    }
-
-    /// Reads a word as what it stands for.
-    pub(crate) fn word<T>(
-        &mut self,
-        expected: &'static str,
-        read: impl Fn(&str) -> Option<T>,
-    ) -> Result<T, Fault> {
-        let token = self.next(expected)?;
-        read(token.ascii()).ok_or_else(|| Fault::Expected(expected, token.shown()))
-    }
-
-    /// Reads a number.
-    pub(crate) fn number<T: std::str::FromStr>(
-        &mut self,
-        expected: &'static str,
-    ) -> Result<T, Fault> {
-        self.word(expected, time::number)
     }
 
     /// Reads a number of two octets.
@@ -221,12 +180,6 @@ impl<'e, 't> Data<'e, 't> {
         Ok(())
     }
 
-    /// Reads a domain name.
-    pub(crate) fn name(&mut self) -> Result<(), Fault> {
-        let token = self.next("a domain name")?;
-        read_name(&token, self.origin, &mut self.out)
-    }
-
     /// Reads a character string. One that is too long becomes several, if there may
     /// be: keys of DKIM are published so, and are read as one (RFC 6376 §3.6.2.2).
     fn text(&mut self, may_be_several: bool) -> Result<(), Fault> {
@@ -242,14 +195,6 @@ impl<'e, 't> Data<'e, 't> {
             .try_for_each(|part| self.with_length(part))
     }
 
-    /// Appends octets behind their length.
-    pub(crate) fn with_length(&mut self, octets: &[u8]) -> Result<(), Fault> {
-        let length = u8::try_from(octets.len()).map_err(|_| Fault::LongText)?;
-        self.out.push(length);
-        self.out.extend_from_slice(octets);
-        Ok(())
-    }
-
     /// Appends hexadecimal digits up to the end. There have to be some, if something is
     /// `expected`.
     fn hex(&mut self, expected: &'static str) -> Result<(), Fault> {
@@ -258,19 +203,6 @@ impl<'e, 't> Data<'e, 't> {
             hex(&text).ok_or_else(|| Fault::Expected("hexadecimal digits", shown(&text)))?;
         self.out.extend_from_slice(&octets);
         Ok(())
-    }
-
-    /// All words that are left, as one. There has to be one, if something is
-    /// `expected`.
-    pub(crate) fn joined(&mut self, expected: &'static str) -> Result<String, Fault> {
-        let mut text = String::new();
-        while !self.tokens.is_empty() {
-            text.push_str(self.next(expected)?.ascii());
-        }
-        match text.is_empty() && !expected.is_empty() {
-            true => Err(Fault::Missing(expected)),
-            false => Ok(text),
-        }
     }
 
     /// Reads the types that a name has.
@@ -310,11 +242,6 @@ fn write_types(mut types: Vec<Rtype>, out: &mut Vec<u8>) {
     }
 }
 
-/// The octets of hexadecimal digits.
-pub(crate) fn hex(text: &str) -> Option<Vec<u8>> {
-    HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
-}
-
 /// The octets of groups of hexadecimal digits that are equally long, as many as
 /// `length` makes of them: `00-00-5e-00-53-2a`, `0014:4fff:ff20:ee64`.
 fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
@@ -332,4 +259,3 @@ fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
 fn shown(text: &str) -> String {
     text.chars().take(64).collect()
 }
-

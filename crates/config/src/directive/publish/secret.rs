@@ -8,7 +8,6 @@ use portolan_proto::Name;
 use portolan_tsig::Algorithm;
 use portolan_tsig::Key;
 
-use super::PublishKey;
 use crate::diagnostic::ConfigError;
 use crate::directive::tsig;
 use crate::directive::tsig::key_file;
@@ -16,6 +15,15 @@ use crate::scope::Scope;
 use crate::token::Directive;
 use crate::token::Token;
 use crate::words::Words;
+
+/// What messages are signed with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublishKey {
+    /// The key, as it was read.
+    pub key: Key,
+    /// The file that has its secret, if one has.
+    pub file: Option<PathBuf>,
+}
 
 /// A key as `key` names it, without its secret.
 pub(super) struct Named {
@@ -125,7 +133,7 @@ pub(super) fn key(
     named: Option<(Token, Named)>,
     file: Option<Token>,
 ) -> Result<Option<PublishKey>, ConfigError> {
-    let plugin = scope.plugin;
+    let plugin = scope.plugin.name();
     let error =
         |token: &Token, message: String| ConfigError::plugin(plugin, &token.position, message);
     if let Some(token) = &file {
@@ -171,7 +179,10 @@ pub(super) fn token(
     usual: &str,
     file: Option<Token>,
 ) -> Result<PublishToken, ConfigError> {
-    let (plugin, at) = (scope.plugin, file.as_ref().unwrap_or(&directive.name));
+    let (plugin, at) = (
+        scope.plugin.name(),
+        file.as_ref().unwrap_or(&directive.name),
+    );
     let error = |message: String| ConfigError::plugin(plugin, &at.position, message);
     let own = variable_of(publisher);
     let text = scope.variable(&own).or_else(|| scope.variable(usual));
