@@ -93,14 +93,18 @@ fn count(binary: &str, upstream: SocketAddr, load: &Load, queries: usize) -> any
         let number = if load.is_new { number } else { number % NAMES };
         Query::new(&format!("host{number:05}.{}", load.zone), RecordType::A).encode()
     };
-    let messages = (0..queries).map(message).collect::<anyhow::Result<Vec<_>>>()?;
+    let messages = (0..queries)
+        .map(message)
+        .collect::<anyhow::Result<Vec<_>>>()?;
     for messages in messages.chunks(load.together) {
         ask(&server, &socket, messages)?;
     }
     server.signal(Signal::SIGTERM)?;
     server.wait()?;
     let profile = std::fs::read_to_string(server.directory().join("profile"))?;
-    let total = profile.lines().find_map(|line| line.strip_prefix("totals: "));
+    let total = profile
+        .lines()
+        .find_map(|line| line.strip_prefix("totals: "));
     Ok(total.context("callgrind tells no total")?.parse()?)
 }
 

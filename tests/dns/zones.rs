@@ -120,13 +120,13 @@ fn a_zone_answers_and_leads_to_other_blocks() -> anyhow::Result<()> {
     );
     let server = serve(ZONE, &corefile)?;
     for (name, qtype, expected) in [
-        ("www.lan.test", RecordType::A, "NoError aa, A, , "),
-        ("x.dev.lan.test", RecordType::A, "NoError aa, A, , "),
+        ("www.lan.test", RecordType::A, "NoError aa, A, NS, "),
+        ("x.dev.lan.test", RecordType::A, "NoError aa, A, NS, "),
         ("dev.lan.test", RecordType::A, "NoError aa, , SOA, "),
         ("www.lan.test", RecordType::MX, "NoError aa, , SOA, "),
         ("none.lan.test", RecordType::A, "NXDomain aa, , SOA, "),
         ("lan.test", RecordType::NS, "NoError aa, NS, , A"),
-        ("to.lan.test", RecordType::A, "NoError aa, CNAME A, , "),
+        ("to.lan.test", RecordType::A, "NoError aa, CNAME A, NS, "),
         ("out.lan.test", RecordType::A, "NoError aa, CNAME A, , "),
         // Below a delegation: with an upstream in the block and without.
         ("x.sub.lan.test", RecordType::A, "NoError, , NS, A"),

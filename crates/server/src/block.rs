@@ -1,6 +1,7 @@
 //! A server block at work.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::Weak;
@@ -12,6 +13,7 @@ use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Query;
 use portolan_proto::Rtype;
+use portolan_proto::is_private;
 
 use crate::ErrorLog;
 use crate::Finisher;
@@ -29,6 +31,7 @@ use crate::Transfers;
 use crate::Tsig;
 use crate::View;
 use crate::metrics::BlockMetrics;
+use crate::writer::FRAGMENTED_PAYLOAD;
 use crate::writer::UDP_PAYLOAD;
 
 /// What a server block does with a query, in this order.
@@ -107,7 +110,14 @@ pub struct Hooks {
 impl Block {
     /// A block of these parts. Whoever adds a part has to say here whether the short
     /// way may pass it by.
-    pub fn new(parts: BlockParts) -> Self {
+    pub fn new(mut parts: BlockParts) -> Self {
+        let largest = match parts.zones.iter().any(|zones| zones.allows_fragments()) {
+            true => FRAGMENTED_PAYLOAD,
+            false => UDP_PAYLOAD,
+        };
+        // A bound that changes nothing does not cost the short way.
+        let has_effect = |guard: &Arc<dyn Guard>| guard.udp_limit().is_none_or(|it| it < largest);
+        parts.guards.retain(has_effect);
         let BlockParts {
             view,
             guards,
@@ -151,7 +161,7 @@ impl Block {
             has_short_way,
             exceptions: first.iter().filter_map(|stage| stage.exception()).collect(),
             turns_addresses,
-            udp_payload: limits.fold(UDP_PAYLOAD, u16::min),
+            udp_payload: limits.fold(largest, u16::min),
             neighbors: OnceLock::new(),
             parts,
         }
@@ -255,8 +265,12 @@ impl Block {
         finishers.find_map(|finisher| finisher.nsid())
     }
 
-    /// Most octets of a response over UDP.
-    pub(crate) fn udp_payload(&self) -> u16 {
+    /// Most octets of a response over UDP to a client. Elsewhere than in private networks fragments
+    /// get lost, and large responses serve floods (RFC 9715 §3.2).
+    pub(crate) fn udp_payload(&self, client: IpAddr) -> u16 {
+        if self.udp_payload > UDP_PAYLOAD && !is_private(client) {
+            return UDP_PAYLOAD;
+        }
         self.udp_payload
     }
 

@@ -3,21 +3,12 @@
 use crate::Guard;
 use crate::Request;
 use crate::Verdict;
-use crate::writer::UDP_PAYLOAD;
 
-/// Lets every question pass, and bounds its response.
+/// Lets every question pass, and bounds its response over UDP to so many octets.
 #[derive(Clone, Copy, Debug)]
-pub struct Bufsize(u16);
+pub struct Bufsize(pub u16);
 
 // === impl Bufsize ===
-
-impl Bufsize {
-    /// Bounds responses over UDP; `None` if they never have so many octets anyway. The
-    /// block then keeps its short way.
-    pub fn new(octets: u16) -> Option<Self> {
-        (octets < UDP_PAYLOAD).then_some(Self(octets))
-    }
-}
 
 impl Guard for Bufsize {
     fn plugin(&self) -> &'static str {
@@ -35,13 +26,28 @@ impl Guard for Bufsize {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+    use std::sync::Arc;
+
+    use portolan_proto::Qname;
+
     use super::*;
+    use crate::Block;
+    use crate::BlockParts;
 
     #[test]
     fn only_a_smaller_bound_is_one() {
-        assert_eq!(Bufsize::new(512).and_then(|it| it.udp_limit()), Some(512));
-        for octets in [UDP_PAYLOAD, 4096] {
-            assert!(Bufsize::new(octets).is_none(), "{octets}");
+        for (octets, expected) in [
+            (512, (512, false)),
+            (1232, (1232, true)),
+            (4096, (1232, true)),
+        ] {
+            let block = Block::new(BlockParts {
+                guards: vec![Arc::new(Bufsize(octets))],
+                ..BlockParts::default()
+            });
+            let limit = block.udp_payload(Ipv4Addr::LOCALHOST.into());
+            assert_eq!((limit, block.has_short_way(&Qname::default())), expected);
         }
     }
 }

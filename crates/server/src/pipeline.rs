@@ -30,7 +30,9 @@ use crate::received::Shared;
 use crate::received::frame;
 use crate::stages::Stages;
 use crate::writer;
+use crate::writer::FLAGS_AT;
 use crate::writer::Frame;
+use crate::writer::write_flags;
 
 mod follow_up;
 
@@ -299,16 +301,6 @@ pub(crate) fn finish(
     }
     head.rcode
 }
-
-/// Puts other flags into a message.
-fn write_flags(message: &mut [u8], flags: Flags) {
-    if let Some(octets) = message.get_mut(FLAGS_AT) {
-        octets.copy_from_slice(&flags.0.to_be_bytes());
-    }
-}
-
-/// Where the flags stand in a message (RFC 1035 §4.1.1).
-const FLAGS_AT: std::ops::Range<usize> = 2..4;
 
 /// Why a changed question is not asked: records behind it may point into the one
 /// that the client has sent.

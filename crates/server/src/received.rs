@@ -89,7 +89,8 @@ pub(crate) fn frame<'a>(
         limit: if received.transport != Transport::Udp {
             usize::from(u16::MAX)
         } else {
-            query.udp_limit(block.map_or(UDP_PAYLOAD, Block::udp_payload))
+            let client = received.client.ip();
+            query.udp_limit(block.map_or(UDP_PAYLOAD, |block| block.udp_payload(client)))
         },
         recursion_available: block.is_some_and(Block::recursion_available),
         tcp_keepalive: keepalive.then_some(received.tcp_idle),

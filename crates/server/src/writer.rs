@@ -2,6 +2,7 @@
 
 use portolan_proto::Ede;
 use portolan_proto::EdnsReply;
+use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Qname;
 use portolan_proto::Query;
@@ -17,6 +18,12 @@ use crate::local::LocalLayer;
 /// Largest UDP response and largest UDP query this server takes, in octets:
 /// what passes every path without fragments (RFC 9715 §3.2).
 pub(crate) const UDP_PAYLOAD: u16 = 1232;
+
+/// Largest UDP response where fragments are allowed (RFC 6891 §6.2.5).
+pub(crate) const FRAGMENTED_PAYLOAD: u16 = 4096;
+
+/// Where the flags stand in a message (RFC 1035 §4.1.1).
+pub(crate) const FLAGS_AT: std::ops::Range<usize> = 2..4;
 
 /// The limit of a response that is cut last.
 pub(crate) const UNCUT: usize = u16::MAX as usize;
@@ -220,4 +227,11 @@ pub(crate) fn any(out: &mut Vec<u8>, query: &Query<'_>, frame: &Frame<'_>) {
     let mut writer = ResponseWriter::new(out, query, head, frame.limit, &edns);
     writer.record(Section::Answer, ResponseWriter::QNAME, RECORD);
     writer.finish(query, Rcode::NOERROR, &edns);
+}
+
+/// Puts other flags into a message.
+pub(crate) fn write_flags(message: &mut [u8], flags: Flags) {
+    if let Some(octets) = message.get_mut(FLAGS_AT) {
+        octets.copy_from_slice(&flags.0.to_be_bytes());
+    }
 }

@@ -1,4 +1,4 @@
-//! The `file` and `auto` directives: answers from zones.
+//! Answers from zones.
 
 use std::sync::Arc;
 
@@ -42,6 +42,8 @@ pub struct ZoneStage {
     fallthrough: Vec<(Name, Fallthrough)>,
     /// What it takes to sign, if any of the zones is signed here.
     signing: Option<ZoneSigning>,
+    /// Whether it answers [as CoreDNS does](Self::like_coredns).
+    is_like_coredns: bool,
 }
 
 /// What it takes to answer from zones that are signed here.
@@ -73,6 +75,18 @@ impl ZoneStage {
             zones,
             fallthrough,
             signing: None,
+            is_like_coredns: false,
+        }
+    }
+
+    /// The same for directives that CoreDNS has too, if `is_like_coredns`. Their users are used to
+    /// NS records beside an answer, to [`Way::ZoneAlias`], and to responses as large as a client
+    /// asks for.
+    #[must_use]
+    pub fn like_coredns(self, is_like_coredns: bool) -> Self {
+        Self {
+            is_like_coredns,
+            ..self
         }
     }
 
@@ -108,6 +122,10 @@ impl Stage for ZoneStage {
         true
     }
 
+    fn allows_fragments(&self) -> bool {
+        self.is_like_coredns
+    }
+
     fn denies_compactly(&self, qname: &Qname) -> bool {
         let zones = self.zones.now();
         let zone = zones
@@ -123,7 +141,8 @@ impl Stage for ZoneStage {
             return Said::Next;
         }
         let zones = self.zones.now();
-        let mut answer = zones.answer(&query.qname.to_name(), query.qtype, query.dnssec_ok());
+        let qname = query.qname.to_name();
+        let mut answer = zones.answer(&qname, query.qtype, query.dnssec_ok());
         if let (Some(chooser), Some(answer)) = (&self.chooser, &mut answer) {
             // What is signed is chosen among the addresses that the client may get.
             if let Some(networks) = self.signing.as_ref().and_then(|it| it.networks.as_ref()) {
@@ -144,7 +163,19 @@ impl Stage for ZoneStage {
         {
             return said;
         }
+        // Who wants signatures would need those of the NS records, and the SOA that has the proofs.
+        let is_like_coredns = self.is_like_coredns && !query.dnssec_ok();
         let (target, way) = match end {
+            End::Found if is_like_coredns && may_name_servers(&reply, query.qtype) => {
+                reply.records.extend(zones.authority(&qname, Rtype::NS));
+                return Said::Reply(reply, None);
+            }
+            End::Outside { target }
+                if is_like_coredns
+                    && let Some(soa) = zones.authority(&qname, Rtype::SOA).next() =>
+            {
+                (target, Way::ZoneAlias(soa))
+            }
             End::CompactDenial if !query.compact_ok() => {
                 reply.rcode = Rcode::NOERROR;
                 return Said::Reply(reply, None);
@@ -197,6 +228,12 @@ impl ZoneSigning {
             Err(error) => Some(Said::Failed(format!("cannot sign: {error}"))),
         }
     }
+}
+
+/// Whether the NS records of a zone may stand beside an answer (RFC 1034 §6.2): not twice, and
+/// not beside DS records, which may be of the zone above.
+fn may_name_servers(reply: &Reply, qtype: Rtype) -> bool {
+    reply.rcode == Rcode::NOERROR && !matches!(qtype, Rtype::NS | Rtype::DS)
 }
 
 /// The name that aliases in a response lead to, if the zone lacks it. One that is signed

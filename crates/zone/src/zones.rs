@@ -6,13 +6,16 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Reply;
+use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
+use portolan_proto::Section;
 
 use crate::Absence;
 use crate::Answer;
 use crate::End;
 use crate::Question;
 use crate::Zone;
+use crate::zone::to_record;
 
 /// Zones by apex. Immutable while it is served, and cheap to clone for a change.
 #[derive(Clone, Debug, Default)]
@@ -142,6 +145,17 @@ impl Zones {
             before = Some(reply);
         }
         Some(failed(End::Loop))
+    }
+
+    /// The records of a type at the apex of the zone that a name is in, for the authority section.
+    pub fn authority(&self, name: &Name, rtype: Rtype) -> impl Iterator<Item = ReplyRecord> {
+        let found = self
+            .at_or_above(name.clone())
+            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, rtype)?)));
+        found.into_iter().flat_map(|(apex, set)| {
+            let records = set.rotated(0);
+            records.filter_map(|record| to_record(Section::Authority, apex, record))
+        })
     }
 
     /// The zone that a name is in, the one with the longest apex. The DS records of an

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use portolan_config::ServerBlock;
 use portolan_server::{Bufsize, Guard};
 
-/// The guard of a block whose directive changes anything.
+/// The guard of a block that has the directive.
 pub(super) fn guard(block: &ServerBlock) -> Option<Arc<dyn Guard>> {
-    let bufsize = Bufsize::new(block.bufsize.as_ref()?.value)?;
-    Some(Arc::new(bufsize))
+    Some(Arc::new(Bufsize(block.bufsize.as_ref()?.value)))
 }

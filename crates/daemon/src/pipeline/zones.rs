@@ -178,6 +178,7 @@ impl ZoneOrigins {
             return Ok(None);
         };
         let plugin = first.plugin;
+        let is_like_coredns = matches!(plugin, "file" | "auto" | "secondary");
         let fallthrough = given.iter().flat_map(|given| given.fallthrough.clone());
         let fallthrough = fallthrough.collect();
         let served = ServedZones::default();
@@ -229,6 +230,7 @@ impl ZoneOrigins {
         .await;
         let stage = Arc::new(
             ZoneStage::new(plugin, served, fallthrough)
+                .like_coredns(is_like_coredns)
                 .choosing(pools)
                 .signing(signing),
         );

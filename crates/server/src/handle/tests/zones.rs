@@ -1,6 +1,7 @@
 //! Queries about names of zones.
 
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::upstream::Reply as UpstreamReply;
 use portolan_zone::Absence;
 use portolan_zone::Source;
 use portolan_zone::Zone;
@@ -9,6 +10,7 @@ use portolan_zone::Zones;
 use super::forwarding::resolver;
 use super::forwarding::respond;
 use super::*;
+use crate::Bufsize;
 use crate::Minimal;
 use crate::ServedZones;
 use crate::Stage;
@@ -17,8 +19,13 @@ use crate::ZoneStage;
 /// What each of the zones begins with.
 const TOP: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
 
-/// The zones of these apexes and texts, as `file` has them.
+/// The zones of these apexes and texts.
 fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn Stage>> {
+    vec![Arc::new(stage(texts, fallthrough))]
+}
+
+/// What answers from such zones.
+fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
     let mut zones = Zones::default();
     zones.insert(name("absent.test"), Err(Absence::NotReady));
     for (apex, text) in texts {
@@ -34,11 +41,7 @@ fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn Stage>> {
     let fallthrough = fallthrough.map(|apex| (name(apex), passing.clone()));
     let served = ServedZones::default();
     served.show(Arc::new(zones));
-    vec![Arc::new(ZoneStage::new(
-        "file",
-        served,
-        fallthrough.collect(),
-    ))]
+    ZoneStage::new("file", served, fallthrough.collect())
 }
 
 /// Code, AA, and the records of a response by section, owner, type and last octet.
@@ -236,5 +239,81 @@ async fn what_a_zone_leads_to_is_asked_of_upstreams_for_those_who_may() {
                 assert_eq!(told(&response), alone, "{qname}");
             }
         }
+    }
+}
+
+/// The zone `a.test` of a text, as the directives of CoreDNS answer from it.
+fn like_coredns(text: &str) -> Vec<Arc<dyn Stage>> {
+    vec![Arc::new(stage(&[("a.test", text)], &[]).like_coredns(true))]
+}
+
+#[test]
+fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
+    let shared = shared(table(&[]));
+    // With header and question these are 498 octets.
+    let full = (1..=29).map(|n| format!("full-zone A 192.0.2.{n}\n"));
+    let text = format!("www A 192.0.2.1\n{}", full.collect::<String>());
+    let routing = routing(BlockParts {
+        zones: like_coredns(&text),
+        ..BlockParts::default()
+    });
+    for (qname, qtype, expected) in [
+        (
+            "www.a.test",
+            Rtype::A,
+            "NOERROR aa, www.a.test. A 1, auth a.test. NS",
+        ),
+        (
+            "a.test",
+            Rtype::NS,
+            "NOERROR aa, a.test. NS, add ns.a.test. A 53",
+        ),
+        ("www.a.test", Rtype::MX, "NOERROR aa, auth a.test. SOA"),
+    ] {
+        let response = ask(&shared, &routing, qname, qtype).unwrap();
+        assert_eq!(told(&response), expected, "{qname} {qtype}");
+    }
+    let response = ask(&shared, &routing, "full-zone.a.test", Rtype::A).unwrap();
+    assert!(!response.flags().has(Flags::TRUNCATED));
+    assert_eq!(response.records().count(), 29);
+}
+
+#[test]
+fn only_private_networks_get_responses_that_need_fragments() {
+    let limit = |guards, client: &str| {
+        let parts = BlockParts {
+            guards,
+            zones: like_coredns(""),
+            ..BlockParts::default()
+        };
+        Block::new(parts).udp_payload(client.parse().unwrap())
+    };
+    assert_eq!(limit(vec![], "192.168.1.7"), 4096);
+    assert_eq!(limit(vec![], "203.0.113.7"), 1232);
+    assert_eq!(limit(vec![Arc::new(Bufsize(1232))], "192.168.1.7"), 1232);
+    assert_eq!(limit(vec![Arc::new(Bufsize(2000))], "2001:db8::7"), 1232);
+}
+
+#[tokio::test]
+async fn a_target_is_looked_up_on_behalf_of_the_zone() {
+    let denying = FakeUpstream::start(|query| UpstreamReply::to(query).soa(7, 7).send());
+    let upstream = denying.await.unwrap();
+    let shared = shared(table(&[]));
+    let routing = routing(BlockParts {
+        zones: like_coredns("out CNAME example.org.\n"),
+        resolver: Some(resolver(&upstream, &["127.0.0.0/8"], true).await),
+        ..BlockParts::default()
+    });
+    let mut message = query("out.a.test", Rtype::A);
+    // Without RD, and the second time from the cache.
+    message[2] = 0;
+    for _ in 0..2 {
+        let (response, _) = respond(&shared, &routing, &message).await;
+        assert_eq!(
+            told(&response),
+            "NOERROR aa, out.a.test. CNAME, auth a.test. SOA"
+        );
+        assert!(!response.flags().has(Flags::RECURSION_DESIRED));
+        assert!(response.records().last().unwrap().ttl <= 7);
     }
 }
