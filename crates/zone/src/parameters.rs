@@ -1,15 +1,5 @@
 //! The keys of the parameters of SVCB and HTTPS records (RFC 9460 §14.3).
 
-use crate::master::time;
-
-/// The number of a key: a known one, or `key` and the number.
-pub(crate) fn key_of(text: &str) -> Option<u16> {
-    let known = KEYS.iter().find(|(name, _)| *name == text);
-    known
-        .map(|(_, key)| *key)
-        .or_else(|| time::number(text.strip_prefix("key")?))
-}
-
 /// The name of a key: a known one, or `key` and the number.
 pub(crate) fn name_of(key: u16) -> String {
     let known = KEYS.iter().find(|(_, known)| *known == key);
@@ -35,7 +25,7 @@ pub(crate) const IPV6HINT: u16 = 6;
 pub(crate) const GROUPS: u16 = 9;
 
 /// Names of the keys (IANA, Service Parameter Keys).
-const KEYS: [(&str, u16); 10] = [
+pub(crate) const KEYS: [(&str, u16); 10] = [
     ("mandatory", MANDATORY),
     ("alpn", ALPN),
     ("no-default-alpn", NO_DEFAULT_ALPN),

@@ -16,10 +16,10 @@ use crate::parameters::ECH;
 use crate::parameters::GROUPS;
 use crate::parameters::IPV4HINT;
 use crate::parameters::IPV6HINT;
+use crate::parameters::KEYS;
 use crate::parameters::MANDATORY;
 use crate::parameters::NO_DEFAULT_ALPN;
 use crate::parameters::PORT;
-use crate::parameters::key_of;
 
 /// Reads the parameters up to the end of the record and appends them in the order
 /// of their keys (RFC 9460 §2.2).
@@ -111,4 +111,12 @@ fn protocols(list: &[u8]) -> Option<Vec<u8>> {
         out.extend_from_slice(&item);
     }
     Some(out)
+}
+
+/// The number of a key: a known one, or `key` and the number.
+fn key_of(text: &str) -> Option<u16> {
+    let known = KEYS.iter().find(|(name, _)| *name == text);
+    known
+        .map(|(_, key)| *key)
+        .or_else(|| time::number(text.strip_prefix("key")?))
 }
