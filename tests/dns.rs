@@ -26,6 +26,7 @@ mod malformed;
 mod named;
 mod niceness;
 mod pipeline;
+mod resident;
 mod rewrite;
 pub(crate) mod router;
 mod routing;

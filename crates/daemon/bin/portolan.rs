@@ -1,5 +1,6 @@
 //! The `portolan` binary.
 
+mod code;
 #[cfg(all(target_arch = "x86_64", any(target_env = "musl", test)))]
 mod memcpy;
 
@@ -7,7 +8,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     return_memory();
-    portolan_daemon::main()
+    portolan_daemon::main(code::release)
 }
 
 /// Has the allocator return large pieces of memory as soon as they are free.

@@ -61,8 +61,9 @@ use crate::ask::{ask, ask_or_socket};
 use crate::cli::{Cli, Command, DnssecAction};
 use crate::terminal::{complain, print};
 
-/// Runs the program with the arguments of the process.
-pub fn main() -> ExitCode {
+/// Runs the program with the arguments of the process. A server calls `settled` once, when its
+/// start is over.
+pub fn main(settled: fn()) -> ExitCode {
     let cli = match Cli::read(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => {
@@ -90,7 +91,7 @@ pub fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     match &cli.command {
-        None | Some(Command::Serve) => run::serve(&cli.options),
+        None | Some(Command::Serve) => run::serve(&cli.options, settled),
         Some(Command::Check { file, json }) => check::check(&cli.options, file.as_deref(), *json),
         Some(Command::Convert { file }) => convert::convert(&cli.options, file.as_deref()),
         Some(Command::Health { address }) => {

@@ -40,6 +40,9 @@ use crate::{clash, flush, members, publish, version, wan};
 /// then, they say later.
 const START_PATIENCE: Duration = Duration::from_millis(100);
 
+/// How long after the first answer sources have, as a rule, said what they know.
+const SETTLING: Duration = Duration::from_secs(1);
+
 /// How long queries in flight may take after the signal to stop.
 const GRACE: Duration = Duration::from_secs(5);
 
@@ -78,9 +81,9 @@ struct Supervisor {
     stacktrace: Arc<AtomicBool>,
 }
 
-/// Serves until told to stop.
-pub(crate) fn serve(options: &Options) -> ExitCode {
-    match try_serve(options) {
+/// Serves until told to stop. `settled` is called when the start is over.
+pub(crate) fn serve(options: &Options, settled: fn()) -> ExitCode {
+    match try_serve(options, settled) {
         Ok(code) => code,
         Err(error) => {
             complain(&format!("{error:#}"));
@@ -90,7 +93,7 @@ pub(crate) fn serve(options: &Options) -> ExitCode {
 }
 
 /// Sets up everything, then runs.
-fn try_serve(options: &Options) -> anyhow::Result<ExitCode> {
+fn try_serve(options: &Options, settled: fn()) -> anyhow::Result<ExitCode> {
     let origin = Origin::find(options)?;
     let loaded = origin.load(options.port)?;
     let descent = Descent::plan(options.user.as_deref())?;
@@ -114,6 +117,11 @@ fn try_serve(options: &Options) -> anyhow::Result<ExitCode> {
             Ok((supervisor, waiting)) => {
                 let (supervisor, pidfile) = (supervisor?, options.pidfile.as_deref());
                 yielding.begin();
+                let (tasks, stop) = (&supervisor.parts.tasks, supervisor.parts.stop.clone());
+                tasks.spawn(stop.run_until_cancelled_owned(async move {
+                    tokio::time::sleep(SETTLING).await;
+                    settled();
+                }));
                 Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
             }
             // Nobody is being served yet.

@@ -1,0 +1,59 @@
+//! Gives back the pages of code that only the start has needed.
+//!
+//! The kernel maps code in groups of 16 pages, so a start leaves most of the program resident,
+//! although serving needs half as much. Pages that are given back stay in the page cache, where
+//! they are the first to be reclaimed. One that is needed again costs a minor fault.
+
+use std::ops::Range;
+
+/// Unmaps the code of this program until it is run again. Without `/proc` it stays.
+pub(crate) fn release() {
+    let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
+    let here = (release as fn()) as usize;
+    let Some(code) = maps
+        .lines()
+        .filter_map(code_of_file)
+        .find(|it| it.contains(&here))
+    else {
+        return;
+    };
+    let start = std::ptr::without_provenance_mut(code.start);
+    #[expect(
+        unsafe_code,
+        reason = "for other memory the advice discards what was written"
+    )]
+    // SAFETY: the range is a mapping of a file that nobody writes to, so each page comes back as it
+    // was (madvise(2)). If the call fails, the pages stay.
+    let _ = unsafe { libc::madvise(start, code.len(), libc::MADV_DONTNEED) };
+}
+
+/// The addresses in a line of `/proc/PID/maps`, if they are read-only code from a file.
+fn code_of_file(line: &str) -> Option<Range<usize>> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let [addresses, "r-xp", _offset, _device, inode, ..] = fields[..] else {
+        return None;
+    };
+    let (start, end) = addresses.split_once('-').filter(|_| inode != "0")?;
+    let number = |digits| usize::from_str_radix(digits, 16).ok();
+    Some(number(start)?..number(end)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_code_that_a_file_has_is_given_back() {
+        for (line, expected) in [
+            (
+                "1000-3000 r-xp 00003000 fe:00 77 /bin/portolan",
+                Some(0x1000..0x3000),
+            ),
+            ("1000-3000 r--p 00003000 fe:00 77 /bin/portolan", None),
+            ("1000-3000 rwxp 00003000 fe:00 77 /bin/portolan", None),
+            ("1000-3000 r-xp 00000000 00:00 0", None),
+        ] {
+            assert_eq!(code_of_file(line), expected, "{line}");
+        }
+    }
+}
