@@ -106,13 +106,24 @@ image *arguments: dist
     docker build --target prebuilt --tag portolan --build-arg REVISION="$(git rev-parse --short HEAD)" \
         --build-arg BUILD_TIME="$(date -u +%FT%TZ)" {{ arguments }} .
 
-# Servers of the first release and of today as members of one cluster, while hosts are upgraded; as root. Builds the old one first.
-old-member:
-    mkdir -p target/old-member
-    git archive 4c87155 | tar --extract --directory target/old-member
-    cargo build --locked --bin portolan --manifest-path target/old-member/Cargo.toml --target-dir target/old-member/target
-    PORTOLAN_OLD_MEMBER="$PWD/target/old-member/target/debug/portolan" \
-        cargo nextest run --locked --test integration -E 'test(/^gossip::ages::|^docker::swarm::|^cli::released::/)'
+# The static binary of the first release: target/first-release/first.
+[private]
+first-release target=(arch() + "-unknown-linux-musl"):
+    mkdir -p target/first-release
+    git archive 4c87155 | tar --extract --directory target/first-release
+    cd target/first-release && {{ quote(just_executable()) }} dist {{ target }}
+    cp target/first-release/dist/portolan target/first-release/first
+
+# Servers of the first release and of today as members of one cluster, while hosts are upgraded; as root.
+old-member: first-release
+    PORTOLAN_OLD_MEMBER="$PWD/target/first-release/first" cargo nextest run --locked --test integration \
+        -E 'test(/^gossip::ages::|^docker::(requests|swarm)::|^cli::released::/)'
+
+# What a query costs beside the first release: instructions, then processor time. Needs valgrind and Knot DNS.
+bench-release: dist first-release
+    cargo bench --locked --bench instructions -- --binary target/first-release/first,dist/portolan
+    cargo bench --locked --bench queries -- --binary target/first-release/first,dist/portolan \
+        --peers echo --scenario many,hit,miss --rounds 60 --milliseconds 150
 
 # Every directive on two hosts for an hour of containers, frozen upstreams, reloads and a killed member; as root.
 soak seconds="3600": dist
