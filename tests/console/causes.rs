@@ -177,7 +177,11 @@ fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
     let at = format!("--at=127.0.0.1:{}", site.ports.health);
     let explain = || run(&["explain", "app.example.org", &at], &[]).ok();
     wait_for(|| explain().filter(|it| it.stdout.contains("final dot"))).context("no hint")?;
-    ensure!(run(&["records", &at], &[])?.stderr.contains("zone files"));
+    ensure!(
+        run(&["records", &at], &[])?
+            .stdout
+            .contains("app.example.org.example.org")
+    );
     ensure!(!run(&["status", &at], &[])?.stdout.contains("0 names"));
     Ok(())
 }

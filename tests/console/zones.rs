@@ -129,11 +129,6 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
     let files = [("db", &*zone), ("lines", "192.0.2.99 mail.example.org\n")];
     let site = engine.serve(lines, &files)?;
     for (query, field, expected) in [
-        (
-            "limit=1&q=example.org",
-            "/type",
-            &["A", "NS", "SOA", "MX", "CAA"][..],
-        ),
         ("type=MX", "/value", &["10 mail.example.org."]),
         (
             "q=CA.example.net",
@@ -149,6 +144,12 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
     ] {
         await_rows(&site, query, field, expected)?;
     }
+    // A name is on one page with the records of all its owners.
+    let apex = told(&site, "records?limit=1&after=org")?;
+    let rows = apex["items"].as_array().into_iter().flatten();
+    let types: Vec<_> = rows.map(|row| &row["type"]).collect();
+    ensure!(types == ["A", "NS", "SOA", "MX", "CAA"], "{apex}");
+    ensure!(apex["next"] == "example.org.", "{apex}");
     Ok(())
 }
 

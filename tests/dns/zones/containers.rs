@@ -55,11 +55,11 @@ fn each_rrset_of_a_zone_is_the_operators_or_a_containers() -> anyhow::Result<()>
     await_addresses(&server, "new.example.org", &["192.168.16.61"])?;
     for (name, qtype, expected) in [
         // A container labelled as the apex hides nothing.
-        ("example.org", RecordType::A, "NoError aa, A, , "),
-        ("example.org", RecordType::MX, "NoError aa, MX, , "),
+        ("example.org", RecordType::A, "NoError aa, A, NS, "),
+        ("example.org", RecordType::MX, "NoError aa, MX, NS, "),
         ("example.org", RecordType::NS, "NoError aa, NS, , A"),
-        ("text.example.org", RecordType::TXT, "NoError aa, TXT, , "),
-        ("text.example.org", RecordType::A, "NoError aa, A, , "),
+        ("text.example.org", RecordType::TXT, "NoError aa, TXT, NS, "),
+        ("text.example.org", RecordType::A, "NoError aa, A, NS, "),
         ("www.example.org", RecordType::AAAA, "NoError aa, , SOA, "),
         // What is above a name exists.
         ("b.example.org", RecordType::A, "NoError aa, , SOA, "),
@@ -71,7 +71,7 @@ fn each_rrset_of_a_zone_is_the_operators_or_a_containers() -> anyhow::Result<()>
             RecordType::A,
             "NoError aa, CNAME, NS, A",
         ),
-        ("to.example.org", RecordType::A, "NoError aa, CNAME A, , "),
+        ("to.example.org", RecordType::A, "NoError aa, CNAME A, NS, "),
     ] {
         for client in server.both() {
             let response = client.query(name, qtype)?;
