@@ -20,16 +20,32 @@ pub(crate) struct Key(Arc<[u8]>);
 impl Key {
     /// The key of a name; `None` if it is not within `apex`.
     pub(crate) fn of(name: &Name, apex: &Name) -> Option<Self> {
-        let depth = name.label_count().checked_sub(apex.label_count())?;
         if !name.is_within(apex) {
             return None;
         }
-        let labels: Vec<&[u8]> = name.labels().take(depth).collect();
-        let mut octets = Vec::with_capacity(name.as_wire().len());
-        for label in labels.into_iter().rev() {
-            push_label(label, &mut octets);
+        // It is written from its end, so that the first label comes last. Each octet may take two.
+        let (mut octets, mut start) = ([0; 2 * MAX_NAME], 2 * MAX_NAME);
+        let mut prepend = |part: &[u8]| {
+            start = start.checked_sub(part.len())?;
+            octets
+                .get_mut(start..start + part.len())?
+                .copy_from_slice(part);
+            Some(())
+        };
+        let mut rest = name.as_wire();
+        while rest.len() > apex.as_wire().len() {
+            let (length, tail) = rest.split_first()?;
+            let (label, next) = tail.split_at_checked(usize::from(*length))?;
+            prepend(&[0])?;
+            for octet in label.iter().rev() {
+                match octet {
+                    0 | 1 => prepend(&[1, octet + 1])?,
+                    _ => prepend(&[*octet])?,
+                }
+            }
+            rest = next;
         }
-        Some(Self(octets.into()))
+        Some(Self(octets.get(start..)?.into()))
     }
 
     /// The octets.
@@ -103,17 +119,6 @@ pub(crate) fn common(one: &[u8], other: &[u8]) -> usize {
         }
     }
     length
-}
-
-/// Appends a label.
-fn push_label(label: &[u8], octets: &mut Vec<u8>) {
-    for &octet in label {
-        match octet {
-            0 | 1 => octets.extend_from_slice(&[1, octet + 1]),
-            _ => octets.push(octet),
-        }
-    }
-    octets.push(0);
 }
 
 #[cfg(test)]

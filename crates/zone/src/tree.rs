@@ -144,6 +144,11 @@ impl Tree {
 
     /// The records of a name.
     pub(crate) fn node(&self, key: &[u8]) -> Option<&Node> {
+        // Each answer looks at the apex, which comes first.
+        if key.is_empty() {
+            let first = self.top.first()?.first_node();
+            return first.filter(|node| node.key.octets().is_empty());
+        }
         let next = self.some_from(key).first();
         let found = next.filter(|entry| entry.node.key.octets() == key);
         found.map(|entry| &*entry.node)
@@ -313,9 +318,14 @@ impl Branch {
 
     /// The key of its first name.
     fn first_key(&self) -> Option<&[u8]> {
+        self.first_node().map(|node| node.key.octets())
+    }
+
+    /// Its first name.
+    fn first_node(&self) -> Option<&Node> {
         match &self.below {
-            Below::Leaf(names) => names.first().map(|entry| entry.node.key.octets()),
-            Below::Inner(below) => below.first()?.first_key(),
+            Below::Leaf(names) => names.first().map(|entry| &*entry.node),
+            Below::Inner(below) => below.first()?.first_node(),
         }
     }
 
