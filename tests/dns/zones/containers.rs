@@ -131,7 +131,7 @@ fn an_address_of_the_file_hides_both_families_of_a_container() -> anyhow::Result
     for qtype in [RecordType::TXT, RecordType::SOA] {
         assert_eq!(
             told(&ask("example.org", qtype)?),
-            format!("NoError aa, {qtype}, , ")
+            format!("NoError aa, {qtype}, NS, ")
         );
     }
     Ok(())
