@@ -15,6 +15,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
 use nix::sys::signal::Signal;
+use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
@@ -163,6 +164,42 @@ fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() ->
     wait_for(|| serial().filter(|now| *now > before)).context("the serial stays")?;
     let took = changed.elapsed();
     ensure!(took < Duration::from_secs(1), "{took:?}");
+    Ok(())
+}
+
+#[test]
+fn a_zone_file_answers_as_in_coredns_but_for_signatures_and_other_names() -> anyhow::Result<()> {
+    let texts = (0..10).map(|n| format!("long TXT {n}{}\n", "t".repeat(199)));
+    let services = "svc HTTPS 0 www\nwww HTTPS 1 . alpn=h2\n";
+    let db = format!("{ZONE}{services}{}", texts.collect::<String>());
+    let corefile = ".:PORT {\n file db lan.test\n rewrite name exact a.test www.lan.test\n}\n";
+    let server = serve(&db, corefile)?;
+    for (name, qtype, dnssec_ok, expected) in [
+        (
+            "svc.lan.test",
+            RecordType::HTTPS,
+            false,
+            "NoError aa, HTTPS, NS, A",
+        ),
+        (
+            "svc.lan.test",
+            RecordType::HTTPS,
+            true,
+            "NoError aa, HTTPS, , HTTPS A",
+        ),
+        ("a.test", RecordType::A, false, "NoError aa, A, , "),
+    ] {
+        let response = server
+            .udp()
+            .ask(&Query::new(name, qtype).dnssec_ok(dnssec_ok))?;
+        assert_eq!(told(&response), expected, "{name} {dnssec_ok}");
+    }
+    for (payload, is_whole) in [(4096, true), (1232, false)] {
+        let query = Query::new("long.lan.test", RecordType::TXT).edns(payload);
+        let response = server.udp().ask(&query)?;
+        assert_eq!(response.answers.len() == 10, is_whole, "{payload}");
+        assert_eq!(response.metadata.truncation, !is_whole, "{payload}");
+    }
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 //! The kernel maps code in groups of 16 pages, so a start leaves most of the program resident,
 //! although serving needs half as much. Pages that are given back stay in the page cache, where
 //! they are the first to be reclaimed. One that is needed again costs a minor fault.
+//! Breakpoints of a debugger that were set until then are lost.
 
 use std::ops::Range;
 

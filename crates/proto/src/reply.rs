@@ -58,10 +58,7 @@ impl Reply {
     /// Puts the message together, as an answer to `question`: name, type and class
     /// in wire form. `None` if it would be too long, or a record is not sound.
     pub fn to_message(&self, question: &[u8]) -> Option<Message> {
-        let lengths = self
-            .records
-            .iter()
-            .map(|r| r.owner.as_wire().len() + 10 + r.rdata.len());
+        let lengths = self.records.iter().map(ReplyRecord::wire_len);
         let mut wire = Vec::with_capacity(HEADER_LEN + question.len() + lengths.sum::<usize>());
         wire.resize(HEADER_LEN, 0);
         wire.extend_from_slice(question);
@@ -95,6 +92,11 @@ impl Reply {
 // === impl ReplyRecord ===
 
 impl ReplyRecord {
+    /// Octets of the record in a message, without compression.
+    pub fn wire_len(&self) -> usize {
+        self.owner.as_wire().len() + 10 + self.rdata.len()
+    }
+
     /// Appends the record to a message that asks for `qname`. An owner at or below
     /// that name points to it, so that it has the case that the client has written.
     fn write_to(&self, wire: &mut Vec<u8>, qname: &Qname) -> Option<()> {

@@ -111,7 +111,7 @@ impl Block {
     /// A block of these parts. Whoever adds a part has to say here whether the short
     /// way may pass it by.
     pub fn new(mut parts: BlockParts) -> Self {
-        let largest = match parts.zones.iter().any(|zones| zones.allows_fragments()) {
+        let largest = match parts.zones.iter().any(|zones| zones.is_like_coredns()) {
             true => FRAGMENTED_PAYLOAD,
             false => UDP_PAYLOAD,
         };

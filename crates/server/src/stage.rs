@@ -42,8 +42,8 @@ pub trait Stage: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Whether clients of private networks may get responses over UDP that need fragments.
-    fn allows_fragments(&self) -> bool {
+    /// Whether it answers from zones [as CoreDNS does](crate::ZoneStage::like_coredns).
+    fn is_like_coredns(&self) -> bool {
         false
     }
 

@@ -210,6 +210,12 @@ impl<'a> Stages<'a> {
                     if let Some(networks) = self.block.networks() {
                         networks.keep_own(self.received.client.ip(), &mut reply);
                     }
+                    if !self.reverts.is_empty() && stage.is_like_coredns() {
+                        // Under another name the servers of a zone would tell of a cut that is none.
+                        reply
+                            .records
+                            .retain(|it| it.section != Section::Authority || it.rtype != Rtype::NS);
+                    }
                     if stage.turns_addresses() && self.block.turns_addresses() {
                         self.turn(&mut reply);
                     }

@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use portolan_proto::Class;
 use portolan_proto::Ede;
+use portolan_proto::HEADER_LEN;
 use portolan_proto::Name;
 use portolan_proto::Qname;
+use portolan_proto::Query;
 use portolan_proto::Rcode;
 use portolan_proto::Reply;
+use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 use portolan_zone::Answer;
@@ -122,7 +125,7 @@ impl Stage for ZoneStage {
         true
     }
 
-    fn allows_fragments(&self) -> bool {
+    fn is_like_coredns(&self) -> bool {
         self.is_like_coredns
     }
 
@@ -166,8 +169,8 @@ impl Stage for ZoneStage {
         // Who wants signatures would need those of the NS records, and the SOA that has the proofs.
         let is_like_coredns = self.is_like_coredns && !query.dnssec_ok();
         let (target, way) = match end {
-            End::Found if is_like_coredns && may_name_servers(&reply, query.qtype) => {
-                reply.records.extend(zones.authority(&qname, Rtype::NS));
+            End::Found if is_like_coredns && reply.rcode == Rcode::NOERROR => {
+                accompany(&mut reply, query, zones.authority(&qname, Rtype::NS));
                 return Said::Reply(reply, None);
             }
             End::Outside { target }
@@ -230,10 +233,21 @@ impl ZoneSigning {
     }
 }
 
-/// Whether the NS records of a zone may stand beside an answer (RFC 1034 §6.2): not twice, and
-/// not beside DS records, which may be of the zone above.
-fn may_name_servers(reply: &Reply, qtype: Rtype) -> bool {
-    reply.rcode == Rcode::NOERROR && !matches!(qtype, Rtype::NS | Rtype::DS)
+/// Gives an answer the company that it has from CoreDNS: no additional data but addresses, and the
+/// NS records of its zone (RFC 1034 §6.2) if they cannot cause truncation.
+fn accompany(reply: &mut Reply, query: &Query<'_>, servers: impl Iterator<Item = ReplyRecord>) {
+    let records = &mut reply.records;
+    records.retain(|it| it.section != Section::Additional || it.rtype != query.qtype);
+    // DS records may be of the zone above, and ANY has one short record (RFC 8482 §4.2).
+    if matches!(query.qtype, Rtype::NS | Rtype::DS | Rtype::ANY) {
+        return;
+    }
+    let count = records.len();
+    records.extend(servers);
+    let octets: usize = records.iter().map(ReplyRecord::wire_len).sum();
+    if query.question.len() + octets > SURE_ROOM {
+        records.truncate(count);
+    }
 }
 
 /// The name that aliases in a response lead to, if the zone lacks it. One that is signed
@@ -252,3 +266,6 @@ fn missing_target(reply: &Reply) -> Option<Name> {
         .filter(|last| last.rtype == Rtype::CNAME)?;
     Name::from_wire(&last.rdata).ok()
 }
+
+/// Octets for question and records that every client takes: 512 less the header and an OPT.
+const SURE_ROOM: usize = 512 - HEADER_LEN - 11;

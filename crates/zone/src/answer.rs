@@ -420,6 +420,10 @@ impl Search<'_> {
             } else {
                 &target
             };
+            // RFC 9460 §4.1: priority 0 is an alias, whose target has the parameters.
+            if is_service && rdata.starts_with(&[0, 0]) {
+                self.add_more(target, set.rtype());
+            }
             self.add_addresses_of(target);
         }
     }

@@ -66,7 +66,7 @@ pub(crate) fn name(wire: &[u8]) -> String {
         let (label, after) = tail.split_at(usize::from(*length).min(tail.len()));
         for octet in label {
             match octet {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'*' => {
+                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'*' | b'/' => {
                     text.push(char::from(*octet));
                 }
                 _ => text.push_str(&format!("\\{octet:03}")),

@@ -10,7 +10,7 @@ use portolan_zone::{Zone, value_text};
 
 use crate::at_work::Layout;
 
-/// The zones of all blocks at one time. One that several blocks have is there once.
+/// The zones of all blocks at one time. One that several blocks serve alike is there once.
 pub(super) struct ZoneRecords(Vec<Listed>);
 
 /// A zone that is there.
@@ -67,8 +67,12 @@ impl ZoneRecords {
 
 impl Listed {
     /// What is equal for equal zones.
-    fn identity(&self) -> (Name, u64) {
-        (self.own.apex().clone(), self.own.digest())
+    fn identity(&self) -> (Name, u64, u64) {
+        (
+            self.own.apex().clone(),
+            self.own.digest(),
+            self.served.digest(),
+        )
     }
 
     /// Shows a page the records that a filter takes.

@@ -17,7 +17,8 @@ use crate::{HEADER_LEN, Rtype};
 pub(crate) struct Fitted {
     /// How many records there are in each section.
     pub(crate) counts: [u16; 3],
-    /// Whether one is missing that the client needs.
+    /// Whether one is missing that is not additional, or without which nobody can follow a
+    /// referral.
     pub(crate) truncated: bool,
     /// Whether there is an address among the answers.
     has_address: bool,
@@ -30,8 +31,7 @@ impl Message {
     ///
     /// An RRset is there whole, with its signatures, or not at all, but for answers
     /// without any: of these there may be a part. TC says so, unless what is missing
-    /// is additional, or NS records beside a whole answer (RFC 2181 §9). The glue of a
-    /// referral is needed (RFC 9471 §3.1).
+    /// is additional (RFC 2181 §9) and no glue of a referral (RFC 9471 §3.1).
     pub(crate) fn write_fitting(
         &self,
         out: &mut Vec<u8>,
@@ -67,11 +67,6 @@ fn write<'m>(
     if let Some(qname) = expand_name(out, HEADER_LEN) {
         names.learn(HEADER_LEN, &qname);
     }
-    let qtype = out
-        .last_chunk()
-        .map(|[t0, t1, _, _]| Rtype(u16::from_be_bytes([*t0, *t1])));
-    // Whether the answers end with what was asked for, and not with an alias.
-    let mut is_whole = false;
     let mut fitted = Fitted::default();
     // What there was before the RRset in hand.
     let mut before = (out.len(), fitted);
@@ -92,16 +87,11 @@ fn write<'m>(
             }
             let is_referral = fitted.counts[Section::Answer as usize] == 0;
             let is_glue = || delegation.is_some_and(|servers| is_glue(&record, &servers));
-            fitted.truncated = match record.section {
-                Section::Answer => true,
-                Section::Authority => is_signed || record.rtype != Rtype::NS || !is_whole,
-                Section::Additional => is_referral && is_glue(),
-            };
+            fitted.truncated = record.section != Section::Additional || is_referral && is_glue();
             return fitted;
         }
         fitted.counts[record.section as usize] += 1;
         fitted.has_address |= is_address(&record);
-        is_whole |= record.section == Section::Answer && Some(record.rtype) == qtype;
         last = Some(record);
         if record.section == Section::Authority && record.rtype == Rtype::NS {
             delegation = Some(record);

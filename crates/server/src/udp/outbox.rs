@@ -15,6 +15,7 @@ use portolan_datagram::Local;
 use portolan_datagram::Sender;
 
 use super::peer::Peer;
+use crate::writer::UDP_PAYLOAD;
 
 /// Responses that are sent together.
 pub(super) struct Outbox<P> {
@@ -196,6 +197,10 @@ fn run<P: Peer>(responses: &[Response<P>], most: usize) -> usize {
         return 0;
     };
     let segment = first.range.len();
+    // The kernel refuses segments that need fragments.
+    if segment > usize::from(UDP_PAYLOAD) {
+        return 1;
+    }
     let mut count = 1;
     for next in responses.iter().skip(1).take(most.saturating_sub(1)) {
         let length = next.range.len();

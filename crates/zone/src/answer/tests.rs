@@ -277,7 +277,10 @@ fn a_service_brings_the_addresses_of_its_target() {
         &zone,
         &[
             ("web HTTPS", "NOERROR aa web:HTTPS +web:A +web:AAAA"),
-            ("alias HTTPS", "NOERROR aa alias:HTTPS +web:A +web:AAAA"),
+            (
+                "alias HTTPS",
+                "NOERROR aa alias:HTTPS +web:HTTPS +web:A +web:AAAA",
+            ),
             ("_sip._tcp SRV", "NOERROR aa _sip._tcp:SRV +web:A +web:AAAA"),
             ("mx MX", "NOERROR aa mx:MX mx:MX +web:A +web:AAAA"),
             ("far MX", "NOERROR aa far:MX"),

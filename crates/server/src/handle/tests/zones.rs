@@ -273,6 +273,8 @@ fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
         let response = ask(&shared, &routing, qname, qtype).unwrap();
         assert_eq!(told(&response), expected, "{qname} {qtype}");
     }
+    let response = ask(&shared, &routing, "www.a.test", Rtype::ANY).unwrap();
+    assert_eq!(response.records().count(), 1);
     let response = ask(&shared, &routing, "full-zone.a.test", Rtype::A).unwrap();
     assert!(!response.flags().has(Flags::TRUNCATED));
     assert_eq!(response.records().count(), 29);
