@@ -112,6 +112,22 @@ fn a_zone_that_nobody_copies_begins_with_the_serial_of_its_file() -> anyhow::Res
 }
 
 #[test]
+fn each_view_has_the_serial_of_its_own_file() -> anyhow::Result<()> {
+    let corefile = "lan.test:PORT {\n view udp {\n expr proto() == 'udp'\n }\n file db\n}\n\
+                    lan.test:PORT {\n file other\n}\n";
+    let (db, other) = (format!("{TOP}{ZONE}"), format!("{TOP}www A 192.0.2.9\n"));
+    let server = Server::launch(
+        || portolan().file("db", &db).file("other", &other),
+        corefile,
+    )?;
+    for client in server.both() {
+        let soa = client.query("lan.test", RecordType::SOA)?;
+        ensure!(soa.to_string().contains(" 1 3600 600 "), "{soa}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_zone_answers_and_leads_to_other_blocks() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let corefile = format!(

@@ -197,7 +197,8 @@ impl ZoneOrigins {
             &local.gateways,
         );
         let keys = block.keys.iter().map(|key| format!("{:?}", key.value));
-        let numbers = self.numbers.of(keys.collect(), !block.transfer.is_empty());
+        let identity = keys.chain([block.view_name().to_owned()]).collect();
+        let numbers = self.numbers.of(identity, !block.transfer.is_empty());
         let families = self.families.of_block(block)?;
         signing::refuse_presigned(block, &given)?;
         let signing = self

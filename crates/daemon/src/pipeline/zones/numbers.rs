@@ -32,7 +32,7 @@ struct All {
     copies: BTreeMap<Name, u32>,
 }
 
-/// The serials of all blocks, by their keys.
+/// The serials of all blocks, by their keys and views.
 #[derive(Debug, Default)]
 pub(super) struct AllNumbers(Mutex<BTreeMap<String, Arc<Mutex<All>>>>);
 
