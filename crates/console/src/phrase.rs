@@ -52,7 +52,10 @@ impl Owner {
                 self.host
             ),
             ("pool", ..) => format!("the pool {}", self.name.as_deref().unwrap_or_default()),
-            ("zone", ..) => format!("the zone {}", self.name.as_deref().unwrap_or_default()),
+            ("zone", ..) => format!(
+                "the zone {} ({file})",
+                self.name.as_deref().unwrap_or_default()
+            ),
             ("traefik", _, Some(router)) => format!("router {router} in {}", file_name(file)),
             ("traefik", ..) => file_name(file).to_owned(),
             (_, Some(line), _) => format!("line {line} of {file}"),

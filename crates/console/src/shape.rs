@@ -117,7 +117,7 @@ pub struct Owner {
     /// Beginning of its id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// The file.
+    /// The file; of a zone, the place of its directive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// The host that the container or file is on, or the cluster of the object.

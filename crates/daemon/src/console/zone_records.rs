@@ -17,6 +17,8 @@ pub(super) struct ZoneRecords(Vec<Listed>);
 struct Listed {
     /// The directive that it is of.
     plugin: &'static str,
+    /// Where that is written, which tells views apart.
+    written: Option<String>,
     /// What that directive has.
     own: Arc<Zone>,
     /// What queries see.
@@ -28,12 +30,14 @@ struct Listed {
 impl ZoneRecords {
     /// The zones as they are now.
     pub(super) fn of(layout: &Layout) -> Self {
-        let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
-        let listed = zones.filter_map(|zone| {
-            Some(Listed {
-                plugin: zone.plugin,
-                own: zone.own?,
-                served: zone.content.ok()?,
+        let listed = layout.blocks.iter().flat_map(|block| {
+            block.zones.all().into_iter().filter_map(|zone| {
+                Some(Listed {
+                    plugin: zone.plugin,
+                    written: block.zone_place(&zone),
+                    own: zone.own?,
+                    served: zone.content.ok()?,
+                })
             })
         });
         let mut listed: Vec<Listed> = listed.collect();
@@ -80,6 +84,7 @@ impl Listed {
         let owner = Owner {
             kind: "zone".to_owned(),
             name: Some(super::plain(self.own.apex())),
+            file: self.written.clone(),
             host: host.to_owned(),
             here: true,
             ..Owner::default()
