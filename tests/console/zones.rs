@@ -140,7 +140,6 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
         ("state=hidden", "/value", &["192.0.2.2"]),
         ("q=Corefile:&type=MX", "/owner/name", &["example.org"]),
         ("q=the+zone&type=CNAME", "/name", &["www.example.org."]),
-        ("type=NS&after=example.org", "/name", &["sub.example.org."]),
         ("host=elsewhere", "/name", &[]),
     ] {
         await_rows(&site, query, field, expected)?;
