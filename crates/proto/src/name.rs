@@ -9,6 +9,8 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use crate::octets::are_equal;
+
 /// Longest name in octets, root label included (RFC 1035 §3.1).
 pub const MAX_NAME: usize = 255;
 
@@ -328,7 +330,7 @@ pub(crate) fn wire_is_within(name: &[u8], apex: &[u8]) -> bool {
         };
         at += 1 + usize::from(*length);
     }
-    at == excess && name.get(at..) == Some(apex)
+    at == excess && name.get(at..).is_some_and(|rest| are_equal(rest, apex))
 }
 
 /// Writes a name in presentation form: a final dot, octets that are not

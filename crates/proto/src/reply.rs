@@ -101,7 +101,7 @@ impl ReplyRecord {
     /// that name points to it, so that it has the case that the client has written.
     fn write_to(&self, wire: &mut Vec<u8>, qname: &Qname) -> Option<()> {
         let (owner, asked) = (self.owner.as_wire(), qname.as_wire());
-        match owner.strip_suffix(asked) {
+        match owner.get(..owner.len().wrapping_sub(asked.len())) {
             Some(labels) if wire_is_within(owner, asked) => {
                 wire.extend_from_slice(labels);
                 wire.extend_from_slice(&QNAME);

@@ -25,6 +25,7 @@ mod edit;
 pub(crate) use edit::Edit;
 
 use portolan_proto::RrsetRef;
+use portolan_proto::are_equal;
 
 use crate::LayerId;
 
@@ -355,7 +356,7 @@ impl Word {
 pub(crate) fn run_of<'a>(record: &'a [u8], owner: &[u8]) -> Option<Run<'a>> {
     let (length, rest) = record.split_first()?;
     let (found, entries) = rest.split_at_checked(usize::from(*length))?;
-    (found == owner).then_some(Run(entries))
+    are_equal(found, owner).then_some(Run(entries))
 }
 
 /// Reads a record, or most of it, to have it in the cache of the processor.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use portolan_proto::are_equal;
 use quick_cache::DefaultHashBuilder;
 use quick_cache::Equivalent;
 use quick_cache::OptionsBuilder;
@@ -94,11 +95,8 @@ impl fmt::Debug for SignatureCache {
 // === impl Wanted ===
 
 impl Equivalent<Box<[u8]>> for Wanted<'_> {
-    /// Compares word by word: musl's `memcmp` goes octet by octet.
     fn equivalent(&self, kept: &Box<[u8]>) -> bool {
-        let ((words, rest), (kept_words, kept_rest)) =
-            (self.0.as_chunks::<8>(), kept.as_chunks::<8>());
-        words.iter().eq(kept_words) && rest == kept_rest
+        are_equal(self.0, kept)
     }
 }
 
