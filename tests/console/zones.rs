@@ -129,7 +129,7 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
     let files = [("db", &*zone), ("lines", "192.0.2.99 mail.example.org\n")];
     let site = engine.serve(lines, &files)?;
     for (query, field, expected) in [
-        ("type=MX", "/value", &["10 mail.example.org."]),
+        ("type=MX", "/value", &["10 mail.example.org."][..]),
         (
             "q=CA.example.net",
             "/value",
