@@ -113,6 +113,10 @@ pub struct Health {
     pub is_alone: bool,
     /// The upstreams, and what each does if it does not answer.
     pub upstreams: Vec<(String, Option<String>)>,
+    /// How many of them have never answered.
+    pub unheard_upstreams: usize,
+    /// Whether one of those was asked.
+    pub has_asked_in_vain: bool,
     /// Whether the last change of the configuration is not in effect.
     pub has_reload_failed: bool,
     /// Lines of hosts files that are left out, by file.
@@ -229,17 +233,33 @@ impl Health {
                 count(files, "file")
             ),
         };
-        let upstreams = match self.upstreams.len() {
-            0 => "",
-            1 => " The upstream answers.",
-            2 => " Both upstreams answer.",
-            _ => " All upstreams answer.",
-        };
+        let upstreams = self.upstream_summary();
         let (names, zones) = (count(self.names, "name"), count(self.zones.len(), "zone"));
         match (self.names, self.zones.len()) {
             (_, 0) => format!("{names}{places}.{upstreams}"),
             (0, _) => format!("{zones}.{upstreams}"),
             _ => format!("{names}{places}, and {zones}.{upstreams}"),
+        }
+    }
+
+    /// What is known of upstreams of which none fails, behind a space.
+    fn upstream_summary(&self) -> String {
+        let (all, unheard) = (self.upstreams.len(), self.unheard_upstreams);
+        let lack = match (self.has_asked_in_vain, unheard) {
+            (false, 1) => "was not asked yet",
+            (false, _) => "were not asked yet",
+            (true, 1) => "has not answered yet",
+            (true, _) => "have not answered yet",
+        };
+        match (all.saturating_sub(unheard), unheard) {
+            (0, 0) => String::new(),
+            (1, 0) => " The upstream answers.".to_owned(),
+            (2, 0) => " Both upstreams answer.".to_owned(),
+            (_, 0) => " All upstreams answer.".to_owned(),
+            (0, 1) => format!(" The upstream {lack}."),
+            (0, _) => format!(" The upstreams {lack}."),
+            (1, _) => format!(" 1 upstream answers, and {unheard} {lack}."),
+            (heard, _) => format!(" {heard} upstreams answer, and {unheard} {lack}."),
         }
     }
 }
@@ -272,6 +292,45 @@ mod tests {
         assert_eq!(status.problem_count, 0);
         let empty = Health::default().judge();
         assert_eq!(empty.title, "No names yet.");
+    }
+
+    #[test]
+    fn upstreams_are_not_said_to_answer_before_they_have() {
+        for (unheard_upstreams, has_asked_in_vain, end) in [
+            (2, false, "files. The upstreams were not asked yet."),
+            (2, true, "files. The upstreams have not answered yet."),
+            (
+                1,
+                false,
+                "files. 1 upstream answers, and 1 was not asked yet.",
+            ),
+        ] {
+            let health = Health {
+                unheard_upstreams,
+                has_asked_in_vain,
+                ..well()
+            };
+            let text = health.judge().text;
+            assert!(text.ends_with(end), "{text}");
+        }
+    }
+
+    #[test]
+    fn routers_that_are_left_out_are_counted() {
+        for (bad_routers, title) in [
+            (1, "1 router in Traefik's files is left out."),
+            (2, "2 routers in Traefik's files are left out."),
+        ] {
+            assert_eq!(
+                Health {
+                    bad_routers,
+                    ..well()
+                }
+                .judge()
+                .title,
+                title
+            );
+        }
     }
 
     #[test]

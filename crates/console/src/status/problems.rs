@@ -289,9 +289,12 @@ impl Health {
             problems.push(warning("bad_hosts_lines", title, String::new(), remedy));
         }
         if self.bad_routers > 0 {
-            let title = "Files of Traefik's are read in part only.".into();
-            let text = format!("Of their routers {} are left out.", self.bad_routers);
-            let remedy = "The log has each router, and what is wrong with it.".into();
+            let title = match self.bad_routers {
+                1 => "1 router in Traefik's files is left out.".to_owned(),
+                many => format!("{many} routers in Traefik's files are left out."),
+            };
+            let text = "Names that cannot be read from a rule are not answered.".into();
+            let remedy = "The log names the file, the routers, and what is wrong.".into();
             problems.push(warning("bad_traefik_file", title, text, remedy));
         }
         if let [(object, why), others @ ..] = &self.bad_objects[..] {

@@ -57,7 +57,9 @@ impl Console {
         let expired = expiry.iter().filter(|(_, seconds)| *seconds == 0);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let bad_lines = bad_lines.iter().filter(|(_, lines)| *lines > 0);
+        let bad_files = layout.broken_files();
         let [wan4, wan6] = shared.wan.families();
+        let unheard = || upstreams.iter().filter(|it| it.round_trip.is_none());
         let health = Health {
             host: self.host(),
             is_stopping: readiness == Readiness::ShuttingDown,
@@ -76,14 +78,12 @@ impl Console {
                 .iter()
                 .map(|upstream| (upstream.address.clone(), failure(upstream)))
                 .collect(),
+            unheard_upstreams: unheard().count(),
+            has_asked_in_vain: unheard().any(|it| it.last_failure.is_some()),
             has_reload_failed: shared.at_work.has_failed(),
             bad_lines: bad_lines.cloned().collect(),
             bad_routers: sum(bad_routers),
-            bad_files: layout
-                .broken_files()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            bad_files: bad_files.iter().map(ToString::to_string).collect(),
             bad_labels: sum(bad_labels),
             label: layout.label(),
             expired_certificates: expired.map(|(name, _)| name.clone()).collect(),
