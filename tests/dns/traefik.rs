@@ -216,6 +216,10 @@ http:
     }
     let told = site.server.process().lines();
     let told = told.iter().filter(|line| line.contains("NONE"));
+    ensure!(
+        told.clone().all(|line| line.contains("missing")),
+        "the router is not named"
+    );
     ensure!(told.count() == 1, "{}", site.server.output());
     let env = site.server.process().directory().join("env");
     fs::write(env, "DOMAIN=example.org\nNONE=example.org\n")?;

@@ -29,6 +29,9 @@ pub(crate) struct Parsed {
     /// Functions of the template that are not known, and how many routers are
     /// left out for each.
     pub(crate) unknown: BTreeMap<String, usize>,
+    /// The first [`MAX_REPORTED`] routers that are left out for each of these variables and
+    /// functions.
+    pub(crate) lacking: BTreeMap<String, Vec<String>>,
     /// How many routers were left out, or have a text that is no name.
     pub(crate) bad_count: usize,
     /// The first [`MAX_REPORTED`] of them, those apart that lack a value.
@@ -147,6 +150,14 @@ impl Reader<'_> {
                 Gap::Unset(variable) => self.parsed.missing.entry(short(variable)),
                 Gap::Unknown(function) => self.parsed.unknown.entry(short(function)),
             };
+            let named = self
+                .parsed
+                .lacking
+                .entry(routers.key().clone())
+                .or_default();
+            if named.len() < MAX_REPORTED {
+                named.push(short(router));
+            }
             *routers.or_default() += 1;
             self.parsed.bad_count += 1;
             return;

@@ -74,6 +74,8 @@ struct Told {
     pattern: bool,
     /// Which variables are missing.
     missing: BTreeSet<String>,
+    /// Which routers are left out for each variable and function.
+    lacking: BTreeMap<String, Vec<String>>,
     /// Which functions are not known.
     unknown: BTreeSet<String>,
 }
@@ -241,14 +243,18 @@ impl TraefikTask {
                 "HostRegexp stands for names that nobody can list: they are not published"
             );
         }
+        let before = std::mem::replace(&mut told.lacking, parsed.lacking.clone());
+        let has_others = |cause: &str| before.get(cause) != parsed.lacking.get(cause);
+        let named = |cause: &str| parsed.lacking.get(cause).map(|it| it.join(", "));
         for (variable, routers) in &parsed.missing {
-            if !told.missing.contains(variable) {
+            if !told.missing.contains(variable) || has_others(variable) {
                 let hint = variable.contains(':').then_some(HINT);
                 warn!(
                     plugin = PLUGIN,
                     file = %path,
                     ?variable,
                     routers,
+                    router = named(variable).map(tracing::field::debug),
                     hint,
                     "environment variable is not set or empty, routers left out"
                 );
@@ -256,12 +262,13 @@ impl TraefikTask {
         }
         told.missing = parsed.missing.keys().cloned().collect();
         for (function, routers) in &parsed.unknown {
-            if !told.unknown.contains(function) {
+            if !told.unknown.contains(function) || has_others(function) {
                 warn!(
                     plugin = PLUGIN,
                     file = %path,
                     ?function,
                     routers,
+                    router = named(function).map(tracing::field::debug),
                     "template function is not known here or has other arguments, what depends on it is left out"
                 );
             }

@@ -169,6 +169,7 @@ http:
     assert_eq!(names(&parsed), ["good.example."]);
     let missing = BTreeMap::from([("EMPTY".to_owned(), 1), ("NONE".to_owned(), 2)]);
     assert_eq!(parsed.missing, missing);
+    assert_eq!(parsed.lacking["NONE"], ["one", "three"]);
     assert_eq!((parsed.bad_count, parsed.bad_routers.len()), (3, 0));
 }
 
