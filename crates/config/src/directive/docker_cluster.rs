@@ -276,6 +276,10 @@ pub(crate) fn setup(
                 "names" | "names_of" | "only" | "target" => {
                     names::read_property(words, scope, &mut docker)?;
                 }
+                tool if names::is_tool(tool) => {
+                    let message = format!("unknown property '{tool}' (write 'names_of {tool}')");
+                    return Err(words.error(message));
+                }
                 _ => read_property(words, &mut docker)?,
             }
             Ok(())

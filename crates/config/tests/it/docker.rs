@@ -360,3 +360,13 @@ fn variables_that_change_nothing_or_much_are_told() {
         assert!(warnings.any(|w| w.message.contains(expected)), "{expected}");
     }
 }
+
+#[test]
+fn a_tool_in_the_wrong_place_points_to_names_of() {
+    for tool in ["nginx-proxy", "traefik", "caddy"] {
+        for line in [tool.to_owned(), format!("names {tool}")] {
+            let text = in_root(&format!("docker-cluster {{ {line} }}"));
+            assert_refused(&text, &[&format!("write 'names_of {tool}'")]);
+        }
+    }
+}

@@ -85,6 +85,11 @@ pub(super) fn read_property(
     Ok(())
 }
 
+/// Whether `names_of` takes a word.
+pub(super) fn is_tool(text: &str) -> bool {
+    matches!(text, "traefik" | "nginx-proxy") || caddy_prefix(text).is_some()
+}
+
 /// Says which tool is probably meant by a word that is none, or which there are.
 fn tool_like(text: &str) -> String {
     let tools = ["traefik", "caddy", "nginx-proxy"];
@@ -121,6 +126,11 @@ fn selector_doubt(text: &str, selector: &Selector) -> Option<String> {
 
 /// Reads a pattern.
 fn read_pattern(text: &str) -> Result<Pattern, String> {
+    if is_tool(text) {
+        return Err(format!(
+            "for the names of that tool, write 'names_of {text}'"
+        ));
+    }
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('{') {
