@@ -229,7 +229,7 @@ fn the_environment_of_external_dns_docker_makes_publishers() {
     };
     let warning = warning.to_string();
     assert!(
-        warning.contains("EXTERNAL_DNS_OWNER_ID is not set"),
+        warning.contains("EXTERNAL_DNS_OWNER_ID is not set") && warning.contains("--withdraw"),
         "{warning}"
     );
 
@@ -247,6 +247,40 @@ fn the_environment_of_external_dns_docker_makes_publishers() {
     let loaded = load_with(cluster, &one).unwrap();
     assert!(publishers(&loaded).is_empty());
     assert_eq!(loaded.warnings.len(), 1);
+}
+
+#[test]
+fn a_variable_of_external_dns_docker_that_is_not_known_is_told() {
+    let server = [
+        ("EXTERNAL_DNS_RFC2136_ZONE_A_HOST", "192.0.2.53"),
+        ("EXTERNAL_DNS_RFC2136_ZONE_A_ZONE", "example.com"),
+        ("EXTERNAL_DNS_OWNER_ID", "home"),
+    ];
+    let warnings = |others: &[(&str, &str)], name: &str| {
+        let name = format!("EXTERNAL_DNS_{name}");
+        let variables = [others, &[(&name, "true")]].concat();
+        let loaded = load_with(". {\n docker-cluster\n}\n", &variables).unwrap();
+        loaded
+            .warnings
+            .iter()
+            .map(ToString::to_string)
+            .collect::<String>()
+    };
+    for (name, expected) in [
+        ("DRYRUN", "mean EXTERNAL_DNS_DRY_RUN?"),
+        ("OWNERID", "mean EXTERNAL_DNS_OWNER_ID?"),
+        (
+            "RFC2136_ZONE_A_TSIGKEY",
+            "mean EXTERNAL_DNS_RFC2136_ZONE_A_TSIG_KEY?",
+        ),
+        ("COLOR", "EXTERNAL_DNS_COLOR is not known"),
+    ] {
+        let told = warnings(&server, name);
+        assert!(told.contains(expected), "{name}: {told}");
+    }
+    assert_eq!(warnings(&server, "DRY_RUN"), "");
+    assert_eq!(warnings(&[], "COLOR"), "");
+    assert!(warnings(&[], "RFC2136HOST").contains("mean EXTERNAL_DNS_RFC2136_HOST?"));
 }
 
 /// A Corefile that publishes at a provider.

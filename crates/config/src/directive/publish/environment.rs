@@ -48,6 +48,18 @@ const FIELDS: [&str; 9] = [
     "-zone",
 ];
 
+/// The flags that are read and belong to no server.
+const COMMON: [&str; 8] = [
+    "owner-id",
+    "interval",
+    "debounce",
+    "dry-run",
+    "reconcile-backoff-base",
+    "reconcile-backoff-max",
+    "docker-host",
+    "health-port",
+];
+
 /// The owner of whoever has not chosen one.
 const OWNER: &str = "external-dns-docker";
 
@@ -97,10 +109,13 @@ pub(crate) fn of_environment(
         beginning: variable(""),
     };
     let servers = all.servers();
+    let position = docker.position.clone();
+    for message in all.unknown(&servers) {
+        sink.warn(&position, message);
+    }
     let Some(first) = servers.first() else {
         return Vec::new();
     };
-    let position = docker.position.clone();
     if docker.cluster.enabled {
         let message = format!(
             "{}... has no effect: in a cluster one member publishes for all, so write the same \
@@ -146,7 +161,8 @@ pub(crate) fn of_environment(
         let state = owner.map_or("is not set", |_| "has the default value");
         let message = format!(
             "{} {state}: hosts that share a zone delete each other's names unless each has its \
-             own",
+             own; before you change it, run 'portolan publish --withdraw', or the records of the \
+             old owner stay",
             variable("owner-id")
         );
         sink.warn(&position, message);
@@ -292,6 +308,35 @@ impl Variables<'_> {
             (Some(zone), beginning)
         }));
         servers
+    }
+
+    /// What is to be said of the variables that nothing reads. Without `servers` they may be
+    /// for another program, and only those are told that are nearly known.
+    fn unknown(&self, servers: &[(Option<String>, String)]) -> Vec<String> {
+        let flags = COMMON.into_iter().chain(IDLE.map(|(flag, ..)| flag));
+        let mut known: Vec<String> = flags.map(variable).collect();
+        let single = variable(SERVER);
+        for beginning in servers.iter().map(|(_, it)| it).chain([&single]) {
+            let beginning = beginning.trim_end_matches('_');
+            known.extend(FIELDS.map(|field| format!("{beginning}{}", capitals(field))));
+        }
+        let mut names = self.env.names();
+        names.retain(|name| name.starts_with(&self.beginning) && !known.contains(name));
+        names.sort_unstable();
+        let told = |name: &String| {
+            let distances = known
+                .iter()
+                .map(|it| (strsim::damerau_levenshtein(name, it), it));
+            let is_near = |(distance, it): &(usize, &String)| {
+                *distance <= it.len().saturating_sub(self.beginning.len()) / 3
+            };
+            let unknown = format!("{name} is not known, and has no effect");
+            match distances.filter(is_near).min() {
+                Some((_, nearest)) => Some(format!("{unknown} (did you mean {nearest}?)")),
+                None => (!servers.is_empty()).then_some(unknown),
+            }
+        };
+        names.iter().filter_map(told).collect()
     }
 
     /// A time that has bounds.
