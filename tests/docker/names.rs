@@ -282,6 +282,7 @@ fn names_for_other_tools_count_where_they_are_wanted() -> anyhow::Result<()> {
     }
     let _caddy = engine.run_labelled(&[("caddy", "https://site.lan:8443 {$X}")])?;
     server.await_host("site.lan")?;
+    ensure!(server.count_lines("has variables that cannot be used, ignoring: VIRTUAL_HOST = ") > 0);
     let _off = engine.run(&["--env=VIRTUAL_HOST=off.lan", "--label=portolan.names=off"])?;
     let rule = ("traefik.http.routers.r.rule", "Host(`rule.lan`)");
     let _rule = engine.run_labelled(&[rule])?;

@@ -202,26 +202,24 @@ impl Names<'_> {
         }
     }
 
-    /// Reads the hosts that nginx-proxy finds. Values of variables are never shown.
+    /// Reads the hosts that nginx-proxy finds. Of variables, nothing but a host is ever shown.
     fn read_variables(&mut self, variables: &Variables) {
-        let key = "VIRTUAL_HOST";
+        let key = variables.key();
         let Ok(hosts) = variables.hosts() else {
             let reason = "no map of hosts, and without it nginx-proxy has no route";
             let problems = &mut self.request.problems;
-            return problems.add_many("VIRTUAL_HOST_MULTIPORTS", 1, reason);
+            return problems.add_many(key, 1, reason);
         };
-        let hosts = hosts.iter().map(|host| host.trim());
+        let hosts = hosts.iter().map(|host| unquoted(host));
         for host in hosts.filter(|host| !host.is_empty()) {
             if host.starts_with('~') || host.ends_with(".*") {
-                tracing::debug!(
-                    plugin = "docker-cluster",
-                    "the names of a pattern in {key} cannot be listed"
-                );
+                let reason = "the names of a pattern cannot be listed";
+                self.request.problems.add(key, host, reason);
                 continue;
             }
             match Name::from_host(host) {
                 Ok(name) => self.add(name),
-                Err(reason) => self.request.problems.add_many(key, 1, reason),
+                Err(reason) => self.request.problems.add(key, host, reason),
             }
         }
         self.close(key);

@@ -180,6 +180,17 @@ impl Outlet {
                 shown(&name),
                 listing(&hostnames)
             ),
+            Notice::BadLabels { name, problems } if problems.are_of_variables() => {
+                self.metrics.invalid_names.inc_by(problems.count);
+                tracing::warn!(
+                    plugin = "docker-cluster",
+                    endpoint,
+                    ignored = problems.count,
+                    "{kind} {} has variables that cannot be used, ignoring: {}",
+                    shown(&name),
+                    problems.shown.join("; ")
+                );
+            }
             Notice::BadLabels { name, problems } => {
                 self.metrics.invalid_names.inc_by(problems.count);
                 if problems

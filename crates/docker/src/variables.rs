@@ -42,6 +42,14 @@ enum Known {
 // === impl Variables ===
 
 impl Variables {
+    /// The variable that the hosts are taken from.
+    pub(crate) fn key(&self) -> &'static str {
+        match self.multiports {
+            Some(_) => "VIRTUAL_HOST_MULTIPORTS",
+            None => "VIRTUAL_HOST",
+        }
+    }
+
     /// The hosts of the container, as they were written.
     ///
     /// # Errors

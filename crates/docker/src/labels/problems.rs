@@ -22,6 +22,11 @@ pub(super) const MAX_PROBLEMS: usize = 3;
 // === impl Problems ===
 
 impl Problems {
+    /// Whether all that are described are about variables, and none about a label.
+    pub(crate) fn are_of_variables(&self) -> bool {
+        self.shown.iter().all(|it| it.starts_with("VIRTUAL_HOST"))
+    }
+
     /// Adds a text that is ignored, and why.
     pub(super) fn add(&mut self, key: &str, text: &str, reason: impl fmt::Display) {
         self.count += 1;

@@ -357,14 +357,19 @@ fn variables_of_nginx_proxy_name_a_container() {
             &["a.lan.", "b.lan.", "*.c.lan."][..],
             0,
         ),
-        (r#"["VIRTUAL_HOST=~^x\\..*,www.x.*,d.lan"]"#, &["d.lan."], 0),
+        (r#"["VIRTUAL_HOST=~^x\\..*,www.x.*,d.lan"]"#, &["d.lan."], 2),
+        (
+            r#"["VIRTUAL_HOST=\"a.lan,b.lan\""]"#,
+            &["a.lan.", "b.lan."],
+            0,
+        ),
         (r#"["LETSENCRYPT_HOST=a.lan"]"#, &[], 0),
         (
             r#"["VIRTUAL_HOST=a.lan", "VIRTUAL_HOST_MULTIPORTS=secret: {"]"#,
             &[],
             1,
         ),
-        (r#"["VIRTUAL_HOST=secret!!.lan"]"#, &[], 1),
+        (r#"["VIRTUAL_HOST=port.lan:8080", "A=secret"]"#, &[], 1),
     ] {
         let variables = serde_json::from_str(env).unwrap();
         let details = Arc::new(Details {
@@ -382,6 +387,8 @@ fn variables_of_nginx_proxy_name_a_container() {
         assert_eq!(request.problems.count, problems, "{env}");
         let shown = request.problems.shown.concat();
         assert!(!shown.contains("secret"), "{shown}");
+        assert_eq!(shown.contains("port.lan:8080"), env.contains("8080"));
+        assert!(request.problems.are_of_variables());
         assert!(super::read(facts, wanted(&[])).names.is_empty());
     }
 }
