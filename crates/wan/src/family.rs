@@ -61,6 +61,11 @@ impl Family {
         is_taken
     }
 
+    /// The address that a quorum has given, and that a later round has to confirm.
+    pub fn pending(&self) -> Option<IpAddr> {
+        self.candidate.map(|(address, _)| address)
+    }
+
     /// Whether the last round should have had a quorum and had none. Many hosts have one family
     /// only: that no server is reached over the `other` one is no fault.
     pub fn is_troubled(&self, other: &Self) -> bool {
@@ -110,6 +115,21 @@ mod tests {
             "111113"
         );
         assert_eq!(addresses(&["1", "2", "2", "2"], 5, None), "1112");
+    }
+
+    #[test]
+    fn a_change_is_pending_until_it_is_confirmed() {
+        let (mut family, start) = (Family::default(), Instant::now());
+        for (seconds, last, is_pending) in [(0, 1, false), (1, 2, true), (11, 2, false)] {
+            let address = IpAddr::from([192, 0, 2, last]);
+            let answer = Answer {
+                server: String::new(),
+                address: Ok(address),
+                took: Duration::ZERO,
+            };
+            family.note(vec![answer], None, start + Duration::from_secs(seconds));
+            assert_eq!(family.pending(), is_pending.then_some(address));
+        }
     }
 
     #[test]

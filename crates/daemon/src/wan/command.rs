@@ -40,6 +40,11 @@ fn lines((name, family): (&str, &Value)) -> Vec<String> {
         Some(address) => format!("{name} stays {address}: the last round had no quorum"),
         None => format!("{name} is not known"),
     }];
+    if let Some(pending) = family["pending"].as_str() {
+        lines.push(format!(
+            "  a change to {pending} is pending: a later round has to confirm it"
+        ));
+    }
     for answer in family["answers"].as_array().into_iter().flatten() {
         let [server, address, error] =
             ["server", "address", "error"].map(|key| answer[key].as_str().unwrap_or_default());
@@ -47,4 +52,18 @@ fn lines((name, family): (&str, &Value)) -> Vec<String> {
         lines.push(format!("  {server}: {address}{error} ({time:.0} ms)"));
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_change_that_awaits_confirmation_is_told() {
+        let family = json!({"address": "192.0.2.1", "quorum": true, "pending": "192.0.2.2"});
+        let told = lines(("wan4", &family)).concat();
+        assert!(told.contains("a change to 192.0.2.2 is pending"), "{told}");
+    }
 }

@@ -22,6 +22,7 @@ pub(crate) fn document(wan: &Wan) -> Value {
         });
         json!({
             "address": family.address.map(|it| it.to_string()),
+            "pending": family.pending().map(|it| it.to_string()),
             "since": family.since.map(date),
             "last_round": family.last_round.map(date),
             "quorum": family.has_quorum,
