@@ -60,6 +60,8 @@ pub(crate) struct BlockAtWork {
     pub(crate) zones: ZonesAtWork,
     /// Directive, apex and place of the zones that the configuration names.
     zone_places: Vec<(&'static str, Name, String)>,
+    /// First name and place of its pools.
+    pool_places: Vec<(Name, String)>,
     /// Its upstreams.
     pub(crate) resolver: Option<Resolver>,
     /// Which questions have to be signed, and within which zones.
@@ -204,6 +206,11 @@ impl BlockAtWork {
             layers: layers.to_vec(),
             zones,
             zone_places: zone_places(block),
+            pool_places: block
+                .pool
+                .iter()
+                .filter_map(|it| Some((it.value.names.first()?.clone(), written(&it.position))))
+                .collect(),
             address: address.map(ToString::to_string),
             signed: block.tsig.as_ref().map(|tsig| {
                 let types = match tsig.require_opcode.has(&Opcode::QUERY) {
@@ -240,6 +247,13 @@ impl BlockAtWork {
             Some((.., written)) => Some(written.clone()),
             None => self.place(zone.plugin),
         }
+    }
+
+    /// Where a pool is written, by its first name without the final dot.
+    pub(crate) fn pool_place(&self, pool: &str) -> Option<String> {
+        let mut places = self.pool_places.iter();
+        let found = places.find(|(name, _)| name.to_string().trim_end_matches('.') == pool);
+        found.map(|(_, written)| written.clone())
     }
 
     /// Where a directive is written, the first of several.

@@ -4,7 +4,7 @@ use portolan_console::{Row, Step};
 use portolan_forward::UpstreamState;
 use portolan_proto::Rtype;
 use portolan_server::{Trace, Word};
-use portolan_table::LayerId;
+use portolan_table::{LayerId, Source};
 
 use super::facts::Gathered;
 use super::held::Held;
@@ -87,11 +87,20 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
             step: (*name).to_owned(),
             result: said.0.to_owned(),
             text: said.1,
-            written: Some(written.clone()),
+            written: pool_place(gathered, block, name).or_else(|| Some(written.clone())),
             rows,
         });
     }
     steps
+}
+
+/// Where the pool is written that has the name, if the step is that of pools: all are one stage.
+fn pool_place(gathered: &Gathered, block: &BlockAtWork, step: &str) -> Option<String> {
+    let mut rows = gathered.rows.iter().filter(|it| block.has(it.row.layer));
+    rows.find_map(|held| match &held.row.source {
+        Source::Pool(pool) if step == "pool" => block.pool_place(pool),
+        _ => None,
+    })
 }
 
 /// That a directive is not asked.
