@@ -115,6 +115,9 @@ fn a_host_without_an_address_is_told() -> anyhow::Result<()> {
     }
     let engine = Engine::start()?;
     engine.run("web", "app.example.org");
+    // Who has the name in a label that is not read is not to blame.
+    let bystander = FakeContainer::new(&Engine::id("a"), "note", "app.example.org");
+    engine.0.control().run(bystander);
     let network = Namespace::new()?;
     network.run(&["ip", "link", "set", "lo", "up"], "")?;
     network.enter(|| {
@@ -142,6 +145,63 @@ fn of_several_blocks_the_one_that_is_asked_is_the_first_step() -> anyhow::Result
 }
 
 #[test]
+fn all_that_keeps_a_name_from_upstreams_is_told_at_once() -> anyhow::Result<()> {
+    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+    let traefik = "traefik-externals {\ndirectory .\nhost_ip 192.0.2.10\n}";
+    let forward = format!("forward . {}", upstream.addr());
+    for (lines, remedy) in [
+        (forward.clone(), "there"),
+        (
+            format!("{traefik}\n{forward}"),
+            "there and to traefik-externals (Corefile:10)",
+        ),
+        (
+            traefik.to_owned(),
+            "there and to traefik-externals (Corefile:10), and forward to the server block,",
+        ),
+    ] {
+        let site = engine.serve_with("unknown_action drop", &lines, &[])?;
+        let expected = format!(
+            "app.example.org gets no answer. Nobody here knows it, and docker-cluster \
+             (Corefile:4) lets no unknown name pass. -> Add fallthrough {remedy} to have \
+             upstreams asked."
+        );
+        await_told(site.ports.health, APP, "dropped", &expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn an_upstream_is_said_to_answer_once_it_has() -> anyhow::Result<()> {
+    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+    engine.run("web", "app.example.org");
+    let site = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
+    let says = |text: &'static str| {
+        let status = || told(&site, "status").ok();
+        wait_for(|| status().filter(|it| it.to_string().contains(text))).context(text)
+    };
+    says("The upstream was not asked yet.")?;
+    site.ports.address("www.example.net")?;
+    says("The upstream answers.")?;
+    Ok(())
+}
+
+#[test]
+fn the_step_of_pools_has_the_line_of_the_pool_with_the_name() -> anyhow::Result<()> {
+    let pools =
+        "pool www.example.org {\ntarget 192.0.2.1\n}\npool app.example.org {\ntarget wan\n}";
+    let engine = Engine::start()?;
+    for zone in ["", "zone example.org"] {
+        let site = engine.serve(&format!("{pools}\n{zone}"), &[])?;
+        let told = told(&site, &format!("explain?{APP}"))?;
+        let mut steps = told["steps"].as_array().into_iter().flatten();
+        let step = steps.find(|it| it["step"] == "pool").context("no step")?;
+        ensure!(step["written"] == "Corefile:13", "{step}");
+    }
+    Ok(())
+}
+
+#[test]
 fn names_where_nobody_reads_them_get_a_hint() -> anyhow::Result<()> {
     for (image, label, value, hint) in [
         ("jwilder/nginx-proxy:1", "a", "b", "nginx-proxy runs here"),
@@ -150,6 +210,12 @@ fn names_where_nobody_reads_them_get_a_hint() -> anyhow::Result<()> {
             "VIRTUAL_HOST",
             "app.example.org",
             "environment variable",
+        ),
+        (
+            "web",
+            "com.docker.compose.service",
+            "app.example.org",
+            "names {service}.{project}.ZONE",
         ),
         (
             "web",

@@ -84,3 +84,30 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
     ensure!(server.site.count("object left out") == 1);
     Ok(())
 }
+
+#[test]
+fn addresses_that_are_only_held_are_told_with_the_time() -> anyhow::Result<()> {
+    let (api, server) = start("", &[ingress("a", "a.example.org", A1)])?;
+    api.put(&ingress("a", "a.example.org", ""));
+    server.tells(
+        "explain a.example.org",
+        &[
+            "is 192.0.2.1",
+            "Ingress prod/a (test) has lost its addresses",
+            "min more",
+        ],
+    )?;
+    api.put(&ingress("a", "a.example.org", A1));
+    server.tells("explain a.example.org", &["Ingress prod/a (test) says so"])?;
+    Ok(())
+}
+
+#[test]
+fn a_service_for_the_cluster_alone_is_told_as_that() -> anyhow::Result<()> {
+    let (_api, server) = start("", &[service("cip", "").with("spec.type", "ClusterIP")])?;
+    server.tells(
+        "explain cip.prod.example.org",
+        &["Service prod/cip (test) has it", "no LoadBalancer"],
+    )?;
+    Ok(())
+}

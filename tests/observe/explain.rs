@@ -229,7 +229,8 @@ fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
         "name=nobody.example.org",
         "dropped",
         "nobody.example.org gets no answer. Nobody here knows it, and hosts (Corefile:4) lets no \
-         unknown name pass. -> Add fallthrough there to have upstreams asked.",
+         unknown name pass. -> Add fallthrough there, and forward to the server block, to \
+         have upstreams asked.",
     )?;
     let denied = ALONE.replace("fallthrough", "unknown_action nxdomain");
     let site = start(&denied)?;
@@ -238,7 +239,8 @@ fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
         "name=nobody.example.org",
         "unknown",
         "Nobody here knows nobody.example.org. hosts (Corefile:4) lets no unknown name pass. \
-         Clients get NXDOMAIN. -> Add fallthrough there to have upstreams asked.",
+         Clients get NXDOMAIN. -> Add fallthrough there, and forward to the server block, to \
+         have upstreams asked.",
     )
 }
 

@@ -83,6 +83,21 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_target_that_cannot_be_used_is_told_as_the_reason() -> anyhow::Result<()> {
+    let nobody = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let Publisher { site, engine } = &Publisher::start(nobody, "")?;
+    engine
+        .control()
+        .run(container("a", "bad.example.org", "192.168.7.300"));
+    await_state(
+        site,
+        "bad.example.org",
+        "bad_labels",
+        "container name-a on this host has labels that cannot be used: external-dns.io/target",
+    )
+}
+
+#[test]
 fn a_dry_run_is_not_told_as_published() -> anyhow::Result<()> {
     if !Kind::Bind.is_there() {
         return Ok(());

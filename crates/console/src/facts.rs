@@ -19,6 +19,10 @@ pub struct Facts {
     pub block: Option<Told>,
     /// The directive that decides, if one does.
     pub decider: Option<Told>,
+    /// The other directives that would let the name not pass either.
+    pub further_deciders: Vec<Told>,
+    /// Whether the server block has no `forward`.
+    pub lacks_forward: bool,
     /// What the client gets.
     pub heard: Heard,
     /// What this server knows of the name.
@@ -37,6 +41,8 @@ pub struct Facts {
     pub wildcard: Option<String>,
     /// For how long the only owner is still heard, which has stopped.
     pub lingers: Option<Duration>,
+    /// Owners that have lost the addresses that are answered, and for how long those are kept.
+    pub held: Vec<(Owner, Duration)>,
     /// Who almost has the name, the likeliest first.
     pub suspects: Vec<Suspect>,
     /// Where the name may stand without being read, in sentences.
@@ -260,6 +266,23 @@ pub struct Upstream {
     pub address: String,
     /// What it does instead of answering, if it fails.
     pub failure: Option<String>,
+}
+
+// === impl Suspicion ===
+
+impl Suspicion {
+    /// Whether a container has the name where names are read. Then it was meant to have it.
+    pub fn is_in_read_label(&self) -> bool {
+        matches!(
+            self,
+            Self::Stopped
+                | Self::Unhealthy
+                | Self::BadName { .. }
+                | Self::NotSelected { .. }
+                | Self::NoAddress
+                | Self::OtherBlock(_)
+        )
+    }
 }
 
 // === impl KubernetesTrouble ===

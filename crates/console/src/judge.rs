@@ -249,13 +249,32 @@ impl Facts {
             return Finding::new("nowhere", self.answer_title(), text).or(remedy);
         };
         let decides = format!("{} lets no unknown name pass.", decider.phrase());
-        let remedy = "Add fallthrough there to have upstreams asked.";
+        let remedy = self.way_to_upstreams(decider);
         if self.heard == Heard::Nothing {
             let title = format!("{name} gets no answer.");
             let text = format!("Nobody here knows it, and {decides}");
             return Finding::new("dropped", title, text).or(remedy);
         }
         Finding::new("unknown", nobody, format!("{decides} {effect}")).or(remedy)
+    }
+
+    /// All that has to change for upstreams to be asked about a name that `decider` stops.
+    fn way_to_upstreams(&self, decider: &Told) -> String {
+        // A pool has no such property: it lets names pass as soon as a stage is behind it.
+        if decider.name == "pool" && self.lacks_forward {
+            return "Add forward to the server block to have upstreams asked.".to_owned();
+        }
+        let mut places = vec!["there".to_owned()];
+        let further = self.further_deciders.iter();
+        places.extend(further.map(|it| format!("to {}", it.phrase())));
+        let forward = match self.lacks_forward {
+            true => ", and forward to the server block,",
+            false => "",
+        };
+        format!(
+            "Add fallthrough {}{forward} to have upstreams asked.",
+            all(&places)
+        )
     }
 
     /// What the cache answers.
@@ -329,7 +348,13 @@ impl Facts {
             Suspicion::WrongLabel { label, right } => (
                 "wrong_label",
                 format!("{has} it in {label}, a label that is not read."),
-                format!("Give it the label {right}={name}."),
+                match &**label {
+                    "com.docker.compose.service" => format!(
+                        "Give it the label {right}={name}, or name every service: add \
+                         \"names {{service}}.{{project}}.ZONE\" to docker-cluster."
+                    ),
+                    _ => format!("Give it the label {right}={name}."),
+                },
             ),
             Suspicion::OnlyPublished { right } => (
                 "only_published",
@@ -471,12 +496,24 @@ impl Facts {
 
     /// Who says what is answered, and perhaps how.
     fn says_so(&self, how: &str) -> String {
-        let owners: Vec<String> = self.owners.iter().map(Owner::phrase).collect();
-        match owners.len() {
-            0 => String::new(),
-            1 => format!("{} says so{how}.", capital(&all(&owners))),
-            _ => format!("{} say so{how}.", capital(&some(&owners, MAX_VALUES))),
-        }
+        let says = |owner: &&Owner| self.held.iter().all(|(held, _)| held != *owner);
+        let owners: Vec<String> = self.owners.iter().filter(says).map(Owner::phrase).collect();
+        let mut sentences = match owners.len() {
+            0 => Vec::new(),
+            1 => vec![format!("{} says so{how}.", capital(&all(&owners)))],
+            _ => vec![format!(
+                "{} say so{how}.",
+                capital(&some(&owners, MAX_VALUES))
+            )],
+        };
+        sentences.extend(self.held.iter().take(MAX_VALUES).map(|(owner, left)| {
+            format!(
+                "{} has lost its addresses, and address_hold keeps the last ones for {} more.",
+                capital(&owner.phrase()),
+                age(*left)
+            )
+        }));
+        sentences.join(" ")
     }
 }
 

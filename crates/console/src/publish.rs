@@ -10,6 +10,13 @@ pub enum Fate {
     Unwanted,
     /// The same where names come from Kubernetes.
     Unannotated,
+    /// A container asks for it in labels that cannot be used.
+    Mislabeled {
+        /// The container or service, within a sentence.
+        owner: String,
+        /// What is wrong.
+        why: String,
+    },
     /// The publisher has not come to it yet.
     Pending,
     /// The publisher only says what it would do.
@@ -84,6 +91,11 @@ impl Fate {
                 Some(format!(
                     "To publish it, annotate an object with external-dns.kubernetes.io/hostname={name}."
                 )),
+            ),
+            Self::Mislabeled { owner, why } => (
+                "bad_labels",
+                not(&format!("{owner} has labels that cannot be used: {why}")),
+                Some("Mend the labels.".to_owned()),
             ),
             Self::Pending => (
                 "pending",

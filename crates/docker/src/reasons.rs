@@ -160,6 +160,7 @@ impl Reasons {
             id: Arc::clone(&observed.id),
             container: observed.name.clone(),
             reason,
+            unpublished: None,
         })
     }
 
@@ -219,6 +220,7 @@ fn witness(kind: Kind, name: &Name, observed: &Observed, config: &Config) -> Opt
         id: Arc::clone(&observed.id),
         container: observed.name.clone(),
         reason,
+        unpublished: almost::unpublished(name, observed, config),
     })
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use portolan_proto::{Name, Qname};
 use portolan_table::Source;
@@ -130,6 +131,16 @@ impl Handle {
             .filter_map(told)
             .take(MAX_TOLD)
             .collect()
+    }
+
+    /// The objects that have lost one of these addresses, and for how long they keep it.
+    pub fn held(&self, values: &[String]) -> Vec<(Source, Duration)> {
+        let now = Instant::now();
+        let told = |entry: &Entry| {
+            let left = entry.holds(values)?.saturating_duration_since(now);
+            Some((self.source(entry), left))
+        };
+        self.inventory().entries().iter().filter_map(told).collect()
     }
 
     /// The objects with a bad name or target, and the first mistake of each.

@@ -66,10 +66,7 @@ impl Console {
             text: found.text,
             remedy: found.remedy,
             near,
-            publications: self
-                .0
-                .publishers
-                .explain(name, super::kubernetes::replaces_docker(&gathered.layout)),
+            publications: self.0.publishers.explain(name, &gathered.unwanted),
             steps: steps::steps(&gathered, &trace),
         };
         let told = super::pools::explain(told, &gathered, &trace);

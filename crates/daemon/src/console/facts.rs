@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use portolan_console::{
-    Facts, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream, ZoneFacts,
+    Facts, Fate, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream,
+    ZoneFacts,
 };
 use portolan_docker::{Reason, Witness};
-use portolan_proto::{Rcode, Rtype};
-use portolan_server::{Ending, Inquiry, LocalEnd, Trace};
+use portolan_proto::{Name, Rcode, Rtype};
+use portolan_server::{Ending, Fallthrough, Inquiry, LocalEnd, Trace};
 use portolan_table::{Explanation, Figures, LayerId, Source, Survey};
 
 use super::held::{Held, held};
@@ -30,6 +31,8 @@ pub(super) struct Gathered {
     pub(super) figures: Figures,
     /// The configuration in effect.
     pub(super) layout: Arc<Layout>,
+    /// Why a publisher is not asked for the name, if it is not.
+    pub(super) unwanted: Fate,
     /// Whether an engine or a file did not tell in time.
     is_incomplete: bool,
 }
@@ -111,6 +114,7 @@ impl Gathered {
         }
         Self {
             facts,
+            unwanted: gathering.unwanted(),
             is_incomplete: witnesses.is_incomplete,
             rows,
             figures,
@@ -153,6 +157,8 @@ impl Gathering<'_> {
                 written: self.block.map(|block| block.written.clone()),
             }),
             decider: (!trace.plugin.is_empty()).then(|| told(trace.plugin)),
+            further_deciders: self.further_deciders().into_iter().map(told).collect(),
+            lacks_forward: self.block.is_some_and(|block| block.stanza(0).is_none()),
             heard: self.heard(),
             aliases: match known {
                 Known::Nothing => Vec::new(),
@@ -185,6 +191,22 @@ impl Gathering<'_> {
             forward: self.block.and_then(|block| block.stanza(stanza)),
             ..Facts::default()
         }
+    }
+
+    /// The directives that lack `fallthrough` for the name, beside the one that decides.
+    fn further_deciders(&self) -> Vec<&'static str> {
+        let covers = |zones: &[Name]| zones.iter().any(|zone| self.trace.asked.is_within(zone));
+        let mut plugins = Vec::new();
+        for layer in self.block.iter().flat_map(|block| &block.layers) {
+            let passes = matches!(&layer.fallthrough, Fallthrough::Within(zones) if covers(zones))
+                || layer.is_hosts && self.trace.asked_type == Rtype::PTR
+                || layer.plugin == "pool";
+            let is_told = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
+            if covers(&layer.zones) && !passes && !is_told {
+                plugins.push(layer.plugin);
+            }
+        }
+        plugins
     }
 
     /// Corrects the facts where a zone answers. It has merged the rows of all layers, so the
@@ -332,9 +354,7 @@ impl Gathering<'_> {
         let mut suspects = Vec::new();
         for (layer, witness) in &self.witnesses.containers {
             if let Some(why) = self.suspicion(*layer, witness) {
-                let (id, name) = (Arc::clone(&witness.id), witness.container.as_str());
-                let source = witness.kind.source("".into(), id, name.into());
-                let owner = owner(&source, self.host);
+                let owner = self.owner_of(witness);
                 suspects.push(Suspect { owner, why });
             }
         }
@@ -347,8 +367,28 @@ impl Gathering<'_> {
                 });
             }
         }
-        suspects.sort_by(|left, right| left.why.cmp(&right.why));
+        suspects.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
         suspects
+    }
+
+    /// The owner that a container or service is.
+    fn owner_of(&self, witness: &Witness) -> Owner {
+        let (id, name) = (Arc::clone(&witness.id), witness.container.as_str());
+        owner(&witness.kind.source("".into(), id, name.into()), self.host)
+    }
+
+    /// Why a publisher is not asked for the name, if it is not.
+    fn unwanted(&self) -> Fate {
+        let mislabeled = self.witnesses.containers.iter().find_map(|(_, witness)| {
+            let why = witness.unpublished.clone()?;
+            let owner = self.owner_of(witness).phrase();
+            Some(Fate::Mislabeled { owner, why })
+        });
+        match mislabeled {
+            Some(fate) => fate,
+            None if kubernetes::replaces_docker(self.layout) => Fate::Unannotated,
+            None => Fate::Unwanted,
+        }
     }
 
     /// Why a container has the name almost that a source with that layer sees.

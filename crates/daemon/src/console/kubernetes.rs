@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_console::{Facts, Known, KubernetesTrouble, SourceItem, Suspect, Suspicion};
+use portolan_console::{Facts, Heard, Known, KubernetesTrouble, SourceItem, Suspect, Suspicion};
 use portolan_kubernetes::{Config, Handle, Reason, Trouble};
 use portolan_proto::Rcode;
 use portolan_server::Trace;
@@ -23,6 +23,7 @@ pub(super) fn add_facts(layout: &Layout, block: &BlockAtWork, trace: &Trace, fac
             continue;
         }
         if !config.publish_only {
+            add_held(handle, facts);
             facts.unread.extend(scope(config));
             facts.awaits_kubernetes |=
                 handle.awaits(&name.into()) && trace.rcode() == Some(Rcode::SERVFAIL);
@@ -102,6 +103,20 @@ pub(super) fn sources(layout: &Layout, census: &Census) -> Vec<SourceItem> {
         });
     }
     items
+}
+
+/// Adds the owners of an answer that have lost its addresses.
+fn add_held(handle: &Handle, facts: &mut Facts) {
+    let mut values = facts.aliases.clone();
+    if let Heard::Response { values: heard, .. } = &facts.heard {
+        values.extend_from_slice(heard);
+    }
+    for (source, left) in handle.held(&values) {
+        let owner = owner(&source, "");
+        if facts.owners.contains(&owner) && facts.held.iter().all(|(it, _)| *it != owner) {
+            facts.held.push((owner, left));
+        }
+    }
 }
 
 /// Which objects a directive lists, if it was told.

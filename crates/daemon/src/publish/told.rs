@@ -84,12 +84,13 @@ impl Publishers {
     }
 
     /// What becomes of a name, of each publisher that has its zone or is asked for it.
-    pub(crate) fn explain(&self, name: &Name, is_kubernetes: bool) -> Vec<Publication> {
+    /// `unwanted` is told of a publisher that nobody asks for it.
+    pub(crate) fn explain(&self, name: &Name, unwanted: &Fate) -> Vec<Publication> {
         let text = name.to_string();
         let told = |running: &Running| {
             let fate = self.fate(running, name)?;
             let fate = match fate {
-                Fate::Unwanted if is_kubernetes => Fate::Unannotated,
+                Fate::Unwanted => unwanted.clone(),
                 fate => fate,
             };
             Some(fate.told(&running.directive.name, text.trim_end_matches('.')))

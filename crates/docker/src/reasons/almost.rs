@@ -41,6 +41,23 @@ pub(super) fn lacks_address(observed: &Observed, config: &Config) -> bool {
     records.follows_host() && !is_own && config.host_ips.borrow().is_empty()
 }
 
+/// What is wrong with the labels of external-dns, if that keeps a name in them from publishers.
+pub(super) fn unpublished(name: &Name, observed: &Observed, config: &Config) -> Option<String> {
+    let asks = observed.labels.iter().any(|(key, text)| {
+        key.starts_with("external-dns.io/hostname")
+            && text.len() <= MAX_TEXT
+            && words(text).any(|word| Name::from_host(word).is_ok_and(|it| it == *name))
+    });
+    if !asks || !observed.is_alive() {
+        return None;
+    }
+    let request = labels::read(observed.facts(), config.wanted());
+    let mut records = request.published.iter().flat_map(|it| &it.records);
+    let mut problems = request.problems.shown;
+    problems.retain(|it| it.starts_with("external-dns.io/"));
+    (!records.any(|it| it.name == *name) && !problems.is_empty()).then(|| problems.join("; "))
+}
+
 /// What a container has instead of a name that is not its own.
 pub(super) fn almost(name: &Name, observed: &Observed, config: &Config) -> Option<Reason> {
     let labels = &observed.labels;

@@ -15,6 +15,8 @@ pub struct Witness {
     pub container: String,
     /// How it has the name.
     pub reason: Reason,
+    /// What is wrong with its labels, if it runs and asks in vain that the name is published.
+    pub unpublished: Option<String>,
 }
 
 /// How a container has a name.

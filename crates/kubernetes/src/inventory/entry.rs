@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::kind::Kind;
-use crate::object::{Key, Object};
+use crate::object::{Key, Object, Spec};
 use crate::outcome::{Omission, Outcome, Reason};
 use crate::reading::MAX_NAMES;
 
@@ -232,14 +232,51 @@ impl Entry {
             about_name.map_or_else(|| self.has_name(name), |it| it.reason == Reason::NoAddress);
         let mistake = omissions()
             .find(|it| lacks_target && it.reason == Reason::BadTarget && it.names.is_empty());
-        mistake.or(about_name).cloned().or_else(|| {
-            (config.publish_only && !self.outcome.is_withheld && self.has_name(name)).then(|| {
-                Omission::new(
-                    Reason::OnlyPublished,
-                    "publish_only gives it to publishers alone",
-                    "To have it answered too, add a k8s_gateway without publish_only.",
+        let omission = mistake.or(about_name).cloned();
+        omission
+            .or_else(|| self.unexposed(name, config))
+            .or_else(|| {
+                (config.publish_only && !self.outcome.is_withheld && self.has_name(name)).then(
+                    || {
+                        Omission::new(
+                            Reason::OnlyPublished,
+                            "publish_only gives it to publishers alone",
+                            "To have it answered too, add a k8s_gateway without publish_only.",
+                        )
+                    },
                 )
             })
+    }
+
+    /// Until when it keeps addresses that it has lost, if one of them is among `values`.
+    pub(crate) fn holds(&self, values: &[String]) -> Option<Instant> {
+        let kept = &self.object.as_ref()?.status;
+        let is_kept = |value: &String| kept.iter().any(|it| it.eq_ignore_ascii_case(value));
+        self.held.filter(|_| values.iter().any(is_kept))
+    }
+
+    /// Why a Service that is for the cluster alone lacks the name `NAME.NAMESPACE.ZONE`. Most
+    /// Services are such, so this is not kept with their outcome.
+    fn unexposed(&self, name: &Name, config: &Config) -> Option<Omission> {
+        let object = self.object.as_ref()?;
+        let Spec::Service(service) = &object.spec else {
+            return None;
+        };
+        let is_exposed = *object.class == *"LoadBalancer" || !service.external.is_empty();
+        if is_exposed || config.publish_only || !self.outcome.names.is_empty() {
+            return None;
+        }
+        let key = &object.key;
+        let is_its = name
+            .to_string()
+            .starts_with(&format!("{}.{}.", key.name, key.namespace))
+            && config.zones.contains(&name.parent()?.parent()?);
+        is_its.then(|| {
+            Omission::new(
+                Reason::NotSelected,
+                "it is no LoadBalancer and has no externalIPs",
+                "Give it externalIPs, or make it a LoadBalancer.",
+            )
         })
     }
 
