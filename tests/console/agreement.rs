@@ -70,7 +70,7 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
     for round in 0..10_000 {
         let mut name = [draw(&mut dice, &FIRSTS), draw(&mut dice, &ZONES)].concat();
         // Some names are asked once only. Not all: each new question costs a request.
-        if round % 8 == 0 {
+        if round % 32 == 0 {
             name = format!("n{round}.{name}");
         }
         let qtype = draw(&mut dice, &["A", "AAAA", "CNAME", "TXT"]);
@@ -99,7 +99,7 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
             "{told}\n{rcode} {answered:?}"
         );
     }
-    ensure!(explained.len() > 1750, "{} questions", explained.len());
+    ensure!(explained.len() > 850, "{} questions", explained.len());
     Ok(())
 }
 

@@ -290,8 +290,16 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
     }
     let directory = TempDir::new()?;
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
+    let mut package = Command::new(source.join("scripts/package"));
+    // The build script of `ring` looks at what cargo tells a test, and all would be compiled again.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            package.env_remove(&name);
+        }
+    }
     let made = succeed(
-        Command::new(source.join("scripts/package"))
+        package
             .args(["dist/portolan", &target])
             .arg(directory.path())
             .arg("--fast")
