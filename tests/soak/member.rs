@@ -102,7 +102,10 @@ impl Member {
             .context("the server does not end")?;
         // A member recovers from this one (docs/cluster.md); the clients judge how well.
         let is_known = |line: &&str| {
-            line.contains("memberlist-core-0.8.5") && line.contains("index out of bounds")
+            // The task that leaves the cluster tells of it once more, without the place.
+            let is_theirs =
+                line.contains("memberlist-core-0.8.5") || line.contains(r#""msg":"leave""#);
+            is_theirs && line.contains("index out of bounds")
         };
         let log = self.log();
         let panics = log.lines().filter(|line| line.contains("panic"));
