@@ -82,6 +82,8 @@ bench-console *arguments:
 # CoreDNS binary takes part if PORTOLAN_BENCH_COREDNS names one.
 bench-peers *arguments: dist
     scripts/setup peers
+    @# A file that was just written is cached in pieces of 2 MiB, which count as resident as a whole.
+    sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
     cargo bench --locked --bench queries -- --binary dist/portolan --write docs {{ arguments }}
 
 # The static binary of this machine's architecture, as the image has it: dist/portolan. Relocations are packed: without that
@@ -122,8 +124,8 @@ old-member: first-release
 # What a query costs beside the first release: instructions, then processor time. Needs valgrind and Knot DNS.
 bench-release: dist first-release
     cargo bench --locked --bench instructions -- --binary target/first-release/first,dist/portolan
-    cargo bench --locked --bench queries -- --binary target/first-release/first,dist/portolan \
-        --peers echo --scenario many,hit,miss --rounds 60 --milliseconds 150
+    cargo bench --locked --bench queries -- --binary dist/portolan,target/first-release/first \
+        --peers echo --scenario many,hit,miss --rounds 24 --milliseconds 100
 
 # Every directive on two hosts for an hour of containers, frozen upstreams, reloads and a killed member; as root.
 soak seconds="3600": dist
