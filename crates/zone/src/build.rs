@@ -7,6 +7,7 @@ use portolan_proto::Name;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
+use smallvec::SmallVec;
 
 use crate::fields;
 use crate::key::Key;
@@ -68,7 +69,7 @@ fn node(keyed: &[(Key, Record)], found: &mut Records) -> Option<Arc<Node>> {
     if let Some((_, alias)) = alias.filter(|_| is_apex) {
         found.warn(Some(alias.place), Doubt::AliasAtApex(alias.owner.clone()));
     }
-    let mut sets = Vec::new();
+    let mut sets = SmallVec::new();
     for records in keyed.chunk_by(|(_, a), (_, b)| a.rtype == b.rtype) {
         let Some((
             _,

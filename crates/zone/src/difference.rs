@@ -40,7 +40,7 @@ impl Difference {
         let mut difference = Self::default();
         let apex = new.apex();
         let flow = old.tree().compare(new.tree(), |was, is| {
-            let sets = |node: Option<&Node>| node.map_or_else(Vec::new, |node| node.sets.clone());
+            let sets = |node: Option<&Node>| node.map_or_else(Vec::new, |node| node.sets.to_vec());
             let Some(node) = was.or(is) else {
                 return ControlFlow::Continue(());
             };
@@ -97,6 +97,7 @@ impl Difference {
             }
             let node = (!sets.is_empty()).then(|| {
                 let key = key.clone();
+                let sets = sets.into_iter().collect();
                 Arc::new(Node { key, sets })
             });
             Some((key, node))

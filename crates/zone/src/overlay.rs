@@ -79,6 +79,7 @@ impl Merged {
             }
             let node = (!sets.is_empty()).then(|| {
                 let key = key.clone();
+                let sets = sets.into_iter().collect();
                 Arc::new(Node { key, sets })
             });
             changes.push((key, node));

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
+use smallvec::SmallVec;
 
 use crate::key;
 use crate::key::Key;
@@ -27,7 +28,8 @@ pub(crate) struct Node {
     /// Its place in the order.
     pub(crate) key: Key,
     /// Its RRsets by type; at least one. Signatures are RRsets of their own.
-    pub(crate) sets: Vec<Rrset>,
+    /// Most names have one, which then takes no allocation.
+    pub(crate) sets: SmallVec<[Rrset; 1]>,
 }
 
 /// The names in canonical order.

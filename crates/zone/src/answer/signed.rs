@@ -99,7 +99,7 @@ impl Search<'_> {
             // The NSEC lists itself and its signatures, so it cannot deny them.
             let node = Node {
                 key: key.clone(),
-                sets: vec![nsec::rrset(&next, types.iter().copied(), self.nsec_ttl()?)],
+                sets: [nsec::rrset(&next, types.iter().copied(), self.nsec_ttl()?)].into(),
             };
             return Some(self.node(name.clone(), &node, false));
         }
