@@ -1,4 +1,4 @@
-//! The instructions that a query takes in user space, as callgrind counts them. They do not depend
+//! The instructions that a query takes in user space, as callgrind counts them. They hardly depend
 //! on what else the machine does. `--binary PATH,...` compares these programs with the first.
 //!
 //! A server runs twice, with few queries and with many: the difference leaves its start out.
