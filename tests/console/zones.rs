@@ -1,8 +1,11 @@
 //! Names within zones: who says so, and which labels a zone hides.
 
 use std::fs;
+use std::net::UdpSocket;
+use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::wait_for;
 
 use super::house::Engine;
 use super::lists::told;
@@ -232,4 +235,34 @@ fn a_change_of_a_zone_file_that_is_not_taken_is_a_problem() -> anyhow::Result<()
     ensure!(remedy.to_string().contains("db:8:"), "{remedy}");
     fs::write(&file, ZONE)?;
     await_problem(&site, "bad_zone_file", None)
+}
+
+#[test]
+fn a_secondary_that_refuses_notify_is_a_problem_until_it_takes_one() -> anyhow::Result<()> {
+    let secondary = UdpSocket::bind("127.0.0.1:0")?;
+    secondary.set_read_timeout(Some(Duration::from_millis(50)))?;
+    let answer = |rcode| {
+        let mut message = [0; 512];
+        let (length, from) = secondary.recv_from(&mut message)?;
+        // QR, and the response code.
+        (message[2], message[3]) = (message[2] | 0x80, rcode);
+        secondary.send_to(&message[..length], from)
+    };
+    let (engine, address) = (Engine::start()?, secondary.local_addr()?);
+    let lines = format!("file db example.org\ntransfer {{\nto {address}\n}}");
+    let site = engine.serve(&lines, &[("db", ZONE)])?;
+    let title = format!("{address} does not take NOTIFY for example.org.");
+    let shown = || Some(told(&site, "status").ok()?["title"] == *title);
+    // A message may have been sent again, and only the answer to the last one counts.
+    let answer_until = |rcode, is_shown| {
+        wait_for(|| {
+            while answer(rcode).is_ok() {}
+            shown().filter(|it| *it == is_shown)
+        })
+    };
+    answer_until(5, true).context("REFUSED is not shown")?;
+    await_problem(&site, "notify_fails", Some(&title))?;
+    engine.run("web", "app.example.org");
+    answer_until(0, false).context("the problem stays")?;
+    await_problem(&site, "notify_fails", None)
 }

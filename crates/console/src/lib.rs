@@ -83,6 +83,7 @@ pub use status::Absent;
 pub use status::Health;
 pub use status::Problem;
 pub use status::Status;
+pub use status::Unnotified;
 pub use terminal::show_explanation;
 pub use terminal::show_records;
 pub use terminal::show_status;

@@ -145,6 +145,8 @@ pub struct Health {
     pub loops: Vec<String>,
     /// The zones.
     pub zones: Vec<ZoneFacts>,
+    /// Secondaries that have not taken NOTIFY lately.
+    pub unnotified: Vec<Unnotified>,
     /// The publishers, zone by zone.
     pub publishing: Vec<Publishing>,
     /// The pools that are not as they should be.
@@ -165,6 +167,17 @@ pub struct Absent {
     /// How many of its names were withdrawn, how long ago in words, and when; none if that
     /// is long ago.
     pub withdrawn: Option<(usize, String, String)>,
+}
+
+/// A secondary that does not take NOTIFY.
+#[derive(Clone, Debug)]
+pub struct Unnotified {
+    /// Its address.
+    pub secondary: String,
+    /// The zone.
+    pub apex: String,
+    /// What it does, as the rest of a sentence.
+    pub reason: String,
 }
 
 /// The headline of a server that waits for its first name.

@@ -12,6 +12,7 @@
 mod clock;
 mod copies;
 mod expiry;
+mod failures;
 mod notices;
 mod notifier;
 mod primary;
@@ -21,6 +22,8 @@ mod store;
 pub use copies::Copies;
 pub use copies::CopyParts;
 pub use expiry::Expiries;
+pub use failures::NotifyFailure;
+pub use failures::NotifyFailures;
 pub use notices::Notice;
 pub use notices::Notices;
 pub use notices::Verdict;

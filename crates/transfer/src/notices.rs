@@ -32,8 +32,8 @@ struct State {
     id: u16,
     /// Until when the next version waits.
     rest: Instant,
-    /// Whether it was said that this secondary does not listen.
-    is_lost: bool,
+    /// When the last version was not taken, and the answer if there was one.
+    failure: Option<(Instant, Option<Rcode>)>,
 }
 
 /// A message to send.
@@ -45,6 +45,19 @@ pub struct Notice {
     pub secondary: usize,
     /// The id.
     pub id: u16,
+}
+
+/// The last version of a zone, which a secondary has not taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Untaken<'a> {
+    /// The zone.
+    pub(crate) apex: &'a Name,
+    /// Number of the secondary.
+    pub(crate) secondary: usize,
+    /// When that became clear.
+    pub(crate) at: Instant,
+    /// Its answer, if there was one.
+    pub(crate) rcode: Option<Rcode>,
 }
 
 /// What a secondary makes of a message.
@@ -69,7 +82,7 @@ impl Notices {
             sent: 0,
             id: 0,
             rest: now,
-            is_lost: false,
+            failure: None,
         });
         state.due = Some(now.max(state.rest));
         state.sent = 0;
@@ -94,7 +107,7 @@ impl Notices {
             let ((apex, secondary), state) = states.find(|(_, state)| is_due(state))?;
             if state.sent == MOST {
                 state.due = None;
-                if !std::mem::replace(&mut state.is_lost, true) {
+                if state.failure.replace((now, None)).is_none() {
                     return Some(Err((apex.clone(), *secondary)));
                 }
                 continue;
@@ -114,21 +127,39 @@ impl Notices {
     }
 
     /// A secondary has answered.
-    pub fn answered(&mut self, apex: &Name, secondary: usize, id: u16, rcode: Rcode) -> Verdict {
-        let state = self.by_zone.get_mut(&(apex.clone(), secondary));
-        let is_awaited = |state: &&mut State| state.sent > 0 && state.id == id;
+    pub fn answered(&mut self, notice: &Notice, rcode: Rcode, now: Instant) -> Verdict {
+        let state = self
+            .by_zone
+            .get_mut(&(notice.apex.clone(), notice.secondary));
+        let is_awaited = |state: &&mut State| state.sent > 0 && state.id == notice.id;
         let Some(state) = state.filter(is_awaited) else {
             return Verdict::Unasked;
         };
         state.due = None;
         state.sent = 0;
         let is_taken = rcode == Rcode::NOERROR;
-        let was_lost = std::mem::replace(&mut state.is_lost, !is_taken);
-        match (is_taken, was_lost) {
+        let had_failed = state.failure.is_some();
+        state.failure = (!is_taken).then_some((now, Some(rcode)));
+        match (is_taken, had_failed) {
             (true, _) => Verdict::Taken,
             (false, false) => Verdict::Refused,
             (false, true) => Verdict::Unasked,
         }
+    }
+
+    /// What secondaries have not taken.
+    pub(crate) fn untaken(&self) -> impl Iterator<Item = Untaken<'_>> {
+        self.by_zone
+            .iter()
+            .filter_map(|((apex, secondary), state)| {
+                let (at, rcode) = state.failure?;
+                Some(Untaken {
+                    apex,
+                    secondary: *secondary,
+                    at,
+                    rcode,
+                })
+            })
     }
 }
 
@@ -151,6 +182,16 @@ mod tests {
         "example.org".parse().unwrap()
     }
 
+    /// A message about it.
+    fn notice(secondary: usize, id: u16) -> Notice {
+        let apex = apex();
+        Notice {
+            apex,
+            secondary,
+            id,
+        }
+    }
+
     /// Lets so many seconds pass with a change in each of the first `changes`, and answers
     /// if it `listens`. Gives when messages were sent, and when the secondary was given up.
     fn run(seconds: u64, changes: u64, listens: bool) -> (Vec<u64>, Vec<u64>) {
@@ -166,7 +207,7 @@ mod tests {
                     Ok(notice) => {
                         sent.push(second);
                         if listens {
-                            let verdict = notices.answered(&notice.apex, 0, 7, Rcode::NOERROR);
+                            let verdict = notices.answered(&notice, Rcode::NOERROR, now);
                             assert_eq!(verdict, Verdict::Taken);
                         }
                     }
@@ -202,15 +243,20 @@ mod tests {
             (1, 5, Rcode::REFUSED, Verdict::Refused),
             (1, 5, Rcode::NOERROR, Verdict::Unasked),
         ] {
-            assert_eq!(notices.answered(&apex(), secondary, id, rcode), expected);
+            assert_eq!(
+                notices.answered(&notice(secondary, id), rcode, now),
+                expected
+            );
         }
         // It is told of the next version all the same, and only a change of mind is news.
         notices.changed(&apex(), 1, now + GAP);
         assert!(matches!(notices.next(now + GAP, 8), Some(Ok(_))));
         assert_eq!(
-            notices.answered(&apex(), 1, 8, Rcode::REFUSED),
+            notices.answered(&notice(1, 8), Rcode::REFUSED, now + GAP),
             Verdict::Unasked
         );
+        let untaken: Vec<_> = notices.untaken().map(|it| (it.at, it.rcode)).collect();
+        assert_eq!(untaken, [(now + GAP, Some(Rcode::REFUSED))]);
         notices.gone(|_| false);
         assert_eq!(notices.poll_timeout(), None);
     }

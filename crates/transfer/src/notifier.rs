@@ -31,8 +31,11 @@ use tracing::warn;
 
 use crate::Notice;
 use crate::Notices;
+use crate::NotifyFailure;
+use crate::NotifyFailures;
 use crate::Verdict;
 use crate::clock::now;
+use crate::failures::reason;
 
 /// Keeps the journals of zones, and tells secondaries of each version.
 #[derive(Debug)]
@@ -43,6 +46,8 @@ pub struct Notifier {
     secondaries: Vec<Secondary>,
     /// `portolan_notifies_total`: direction, result.
     count: IntCounterVec,
+    /// Who has not taken what.
+    failures: NotifyFailures,
     /// What there is to say.
     notices: Notices,
     /// Signed messages that have no answer yet.
@@ -76,16 +81,18 @@ impl Secondary {
 // === impl Notifier ===
 
 impl Notifier {
-    /// Will write `journals` and tell `secondaries`.
+    /// Will write `journals` and `failures`, and tell `secondaries`.
     pub fn new(
         journals: Arc<ArcSwap<Journals>>,
         secondaries: Vec<Secondary>,
         count: IntCounterVec,
+        failures: NotifyFailures,
     ) -> Self {
         Self {
             journals,
             secondaries,
             count,
+            failures,
             notices: Notices::default(),
             exchanges: BTreeMap::new(),
             sockets: BTreeMap::new(),
@@ -97,6 +104,7 @@ impl Notifier {
         versions.mark_changed();
         let mut buffer = vec![0; MOST_OCTETS];
         loop {
+            self.show_failures();
             let due = self.notices.poll_timeout();
             let sockets: Vec<_> = self.sockets.values().cloned().collect();
             tokio::select! {
@@ -150,7 +158,7 @@ impl Notifier {
             let notice = match next {
                 Ok(notice) => notice,
                 Err((apex, number)) => {
-                    self.complain(&apex, number, "it does not answer");
+                    self.complain(&apex, number, None);
                     continue;
                 }
             };
@@ -202,9 +210,7 @@ impl Notifier {
             if let Some((apex, verdict, rcode)) = self.judge(message.to_vec(), number) {
                 match verdict {
                     Verdict::Taken => self.count("ok"),
-                    Verdict::Refused => {
-                        self.complain(&apex, number, &format!("it answers {rcode}"));
-                    }
+                    Verdict::Refused => self.complain(&apex, number, Some(rcode)),
                     Verdict::Unasked => {}
                 }
             }
@@ -224,21 +230,38 @@ impl Notifier {
             // What is not signed as it should be may be from anybody.
             exchange.clone().verify(&mut message, unix_seconds()).ok()?;
         }
-        let (apex, rcode) = (about.0, parsed.rcode());
-        let verdict = self.notices.answered(&apex, number, parsed.id(), rcode);
+        let notice = Notice {
+            apex: about.0.clone(),
+            secondary: number,
+            id: parsed.id(),
+        };
+        let verdict = self.notices.answered(&notice, parsed.rcode(), now());
         if verdict != Verdict::Unasked {
-            self.exchanges.remove(&(apex.clone(), number));
+            self.exchanges.remove(&about);
         }
-        Some((apex, verdict, rcode))
+        Some((notice.apex, verdict, parsed.rcode()))
     }
 
     /// Says that a secondary does not listen.
-    fn complain(&self, apex: &Name, number: usize, why: &str) {
+    fn complain(&self, apex: &Name, number: usize, rcode: Option<Rcode>) {
         self.count("failed");
         if let Some(secondary) = self.secondaries.get(number) {
             let server = secondary.server;
-            warn!(zone = %apex, %server, "secondary does not take NOTIFY: {why}");
+            warn!(zone = %apex, %server, "secondary does not take NOTIFY: it {}", reason(rcode));
         }
+    }
+
+    /// Writes down which secondaries do not listen.
+    fn show_failures(&self) {
+        let failures = self.notices.untaken().filter_map(|untaken| {
+            Some(NotifyFailure {
+                apex: untaken.apex.clone(),
+                server: self.secondaries.get(untaken.secondary)?.server,
+                at: untaken.at,
+                rcode: untaken.rcode,
+            })
+        });
+        self.failures.set(failures.collect());
     }
 
     /// Counts what became of a version.

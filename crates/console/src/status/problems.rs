@@ -29,6 +29,7 @@ impl Health {
         problems.extend(self.weak_pools());
         problems.extend(self.public_address());
         problems.extend(self.warnings());
+        problems.extend(self.unnotified_secondaries());
         problems.extend(self.unpublished());
         problems.extend(self.bad_input());
         problems
@@ -224,6 +225,22 @@ impl Health {
             problems.push(warning("name_clash", title, text, remedy));
         }
         problems
+    }
+
+    /// Secondaries that learn of changes late.
+    fn unnotified_secondaries(&self) -> impl Iterator<Item = Problem> {
+        self.unnotified.iter().map(|failure| {
+            let (secondary, apex) = (short(&failure.secondary), &failure.apex);
+            let title = format!("{secondary} does not take NOTIFY for {apex}.");
+            let text = format!(
+                "It {}, and sees changes only when it asks by itself.",
+                failure.reason
+            );
+            let remedy = "See whether it runs, and knows this server as its primary: by the \
+                          address that NOTIFY comes from, and the key if there is one."
+                .into();
+            Problem::new("notify_fails", "warning", title, text, remedy)
+        })
     }
 
     /// What keeps publishers from their work.

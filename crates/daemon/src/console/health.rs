@@ -88,6 +88,7 @@ impl Console {
             label: layout.label(),
             expired_certificates: expired.map(|(name, _)| name.clone()).collect(),
             zones: zones::all(&layout),
+            unnotified: zones::unnotified(&layout),
             publishing: shared.publishers.summaries(),
             pools: self.degraded_pools(),
             kubernetes: kubernetes::troubles(&layout),

@@ -188,6 +188,7 @@ impl ZoneOrigins {
                 .iter()
                 .map(|it| (it.plugin, it.zones.clone()))
                 .collect(),
+            ..ZonesAtWork::default()
         };
         let layers = local.layers.to_vec();
         let names = Names::new(
