@@ -180,17 +180,6 @@ impl Outlet {
                 shown(&name),
                 listing(&hostnames)
             ),
-            Notice::BadLabels { name, problems } if problems.are_of_variables() => {
-                self.metrics.invalid_names.inc_by(problems.count);
-                tracing::warn!(
-                    plugin = "docker-cluster",
-                    endpoint,
-                    ignored = problems.count,
-                    "{kind} {} has variables that cannot be used, ignoring: {}",
-                    shown(&name),
-                    problems.shown.join("; ")
-                );
-            }
             Notice::BadLabels { name, problems } => {
                 self.metrics.invalid_names.inc_by(problems.count);
                 if problems
@@ -201,11 +190,15 @@ impl Outlet {
                     // Filters that were written for external-dns-docker look for these words.
                     tracing::warn!(plugin = "publish", container = %shown(&name), "container has invalid labels of external-dns");
                 }
+                let fault = match problems.are_of_variables() {
+                    true => "has variables that cannot be used, ignoring",
+                    false => "has labels that cannot be used, ignoring",
+                };
                 tracing::warn!(
                     plugin = "docker-cluster",
                     endpoint,
                     ignored = problems.count,
-                    "{kind} {} has labels that cannot be used, ignoring: {}",
+                    "{kind} {} {fault}: {}",
                     shown(&name),
                     problems.shown.join("; ")
                 );
