@@ -26,6 +26,7 @@ pub(crate) struct Cli {
 
 /// Flags of every command.
 #[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Options of the server")]
 pub(crate) struct Options {
     /// Corefile to load; `stdin` reads standard input [default: ./Corefile, else built in]
     #[arg(long, global = true, value_name = "FILE")]
