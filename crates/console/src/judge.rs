@@ -407,7 +407,10 @@ impl Facts {
                         "{has} it in the server block {other}, and {} is asked.",
                         asked.phrase()
                     ),
-                    format!("Add docker-cluster to {}.", asked.name),
+                    match &*asked.name {
+                        "." => "Add docker-cluster to the server block \".\".".to_owned(),
+                        name => format!("Add docker-cluster to {name}."),
+                    },
                 )
             }
         }
