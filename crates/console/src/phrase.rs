@@ -1,6 +1,7 @@
 //! Parts of sentences.
 
 use crate::Owner;
+use crate::Row;
 
 /// A list as people say it: `a, b and c`.
 pub(crate) fn all(parts: &[String]) -> String {
@@ -35,6 +36,30 @@ pub(crate) fn capital(text: &str) -> String {
 /// The last part of a path.
 pub(crate) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
+}
+
+// === impl Row ===
+
+impl Row {
+    /// Whether it is served, and why not.
+    pub(crate) fn state_phrase(&self) -> String {
+        let why = match self.reason.as_deref() {
+            None => return self.state.clone(),
+            Some("beside_other_data") => "the name has other records",
+            Some("several_aliases") => "another alias comes first",
+            Some("earlier_stage") => "another directive comes first",
+            Some("zone_data") => "the zone has its own records",
+            Some("delegated") => "the zone delegates it",
+            Some("signed_zone") => "the zone was signed elsewhere",
+            Some("zone_missing") => "the zone is missing",
+            Some("check_fails") => "its check fails",
+            Some("no_address") => "it stands for no address",
+            Some("too_many") => "there are too many",
+            Some("down") => "its container does not run",
+            Some(reason) => reason,
+        };
+        format!("{}: {why}", self.state)
+    }
 }
 
 // === impl Owner ===

@@ -50,17 +50,13 @@ pub fn show_explanation(told: &Explanation) -> Vec<String> {
 pub fn show_records(list: &List<Row>) -> Vec<String> {
     let head = ["NAME", "TYPE", "VALUE", "TTL", "OWNER", "STATE"].map(str::to_owned);
     let rows = list.items.iter().map(|row| {
-        let state = match &row.reason {
-            Some(reason) => format!("{}: {reason}", row.state),
-            None => row.state.clone(),
-        };
         [
             row.name.trim_end_matches('.').to_owned(),
             row.rtype.clone(),
             row.value.trim_end_matches('.').to_owned(),
             row.ttl.to_string(),
             row.owner.phrase(),
-            state,
+            row.state_phrase(),
         ]
     });
     let rows: Vec<[String; 6]> = std::iter::once(head).chain(rows).collect();

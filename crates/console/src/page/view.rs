@@ -251,28 +251,13 @@ impl RowLine {
     /// A record.
     pub(super) fn new(row: &Row) -> Self {
         let name = row.name.trim_end_matches('.');
-        let state = match row.reason.as_deref() {
-            None => "answered".to_owned(),
-            Some("beside_other_data") => "hidden: the name has other records".to_owned(),
-            Some("several_aliases") => "hidden: another alias comes first".to_owned(),
-            Some("earlier_stage") => "hidden: another directive comes first".to_owned(),
-            Some("zone_data") => "hidden: the zone has its own records".to_owned(),
-            Some("delegated") => "hidden: the zone delegates it".to_owned(),
-            Some("signed_zone") => "hidden: the zone was signed elsewhere".to_owned(),
-            Some("zone_missing") => "hidden: the zone is missing".to_owned(),
-            Some("check_fails") => "hidden: its check fails".to_owned(),
-            Some("no_address") => "stands for no address".to_owned(),
-            Some("too_many") => "hidden: there are too many".to_owned(),
-            Some("down") => "hidden: its container does not run".to_owned(),
-            Some(reason) => format!("hidden: {reason}"),
-        };
         Self {
             href: link("explain", &[("name", name), ("type", &row.rtype)]),
             name: name.to_owned(),
             rtype: row.rtype.clone(),
             value: row.value.trim_end_matches('.').to_owned(),
             owner: row.owner.phrase(),
-            state,
+            state: row.state_phrase(),
         }
     }
 }
