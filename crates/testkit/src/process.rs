@@ -297,17 +297,20 @@ impl Drop for Process {
     }
 }
 
-/// Asks again and again until there is an answer, for [`PATIENCE`] at most.
+/// Asks again and again until there is an answer, for [`PATIENCE`] at most. A slow question,
+/// such as one that starts a program, is asked less often: it would keep a core busy.
 pub fn wait_for<T>(mut ask: impl FnMut() -> Option<T>) -> Option<T> {
     let start = clock();
     loop {
+        let asked = clock();
         if let Some(answer) = ask() {
             return Some(answer);
         }
         if start.elapsed() > PATIENCE {
             return None;
         }
-        pause(Duration::from_millis(5));
+        let rest = 3 * asked.elapsed();
+        pause(rest.clamp(Duration::from_millis(5), Duration::from_millis(100)));
     }
 }
 
