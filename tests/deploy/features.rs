@@ -10,12 +10,7 @@ use std::process::Command;
 fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args([
-            "tree",
-            "--locked",
-            "--edges=normal,build,dev",
-            "--no-dedupe",
-        ])
+        .args(["tree", "--locked", "--edges=normal,build,dev"])
         .args(["--prefix=none", "--format", "{p}|{f}"])
         .args(of)
         .output()
@@ -25,6 +20,8 @@ fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let mut features: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     let printed = String::from_utf8_lossy(&output.stdout);
     for line in printed.lines().filter(|line| !line.is_empty()) {
+        // A crate that was printed before has a mark in place of its dependencies.
+        let line = line.trim_end_matches(" (*)");
         let (name, enabled) = line.split_once('|').expect("a crate and its features");
         if !name.starts_with("portolan") {
             let all = features.entry(name.to_owned()).or_default();
