@@ -86,10 +86,13 @@ bench-peers *arguments: dist
     sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
     cargo bench --locked --bench queries -- --binary dist/portolan --write docs {{ arguments }}
 
+# The time of the last commit stands for that of a build, so that one commit is compiled once.
+committed := "$(TZ=UTC git log -1 --date=format-local:%FT%TZ --format=%cd)"
+
 # The static binary of this machine's architecture, as the image has it: dist/portolan. Relocations are packed: without that
 # they take half a megabyte.
 dist target=(arch() + "-unknown-linux-musl"):
-    PORTOLAN_REVISION="$(git rev-parse --short HEAD)" PORTOLAN_BUILD_TIME="$(date -u +%FT%TZ)" \
+    PORTOLAN_REVISION="$(git rev-parse --short HEAD)" PORTOLAN_BUILD_TIME="{{ committed }}" \
         cargo rustc --profile dist --locked --bin portolan --target {{ target }} -- \
         -C link-arg=-Wl,-z,pack-relative-relocs
     mkdir -p dist
@@ -106,15 +109,19 @@ release architecture=arch(): (deb architecture)
 # The image, from a binary that is compiled here. Arguments are docker's: --platform, --build-arg.
 image *arguments: dist
     docker build --target prebuilt --tag portolan --build-arg REVISION="$(git rev-parse --short HEAD)" \
-        --build-arg BUILD_TIME="$(date -u +%FT%TZ)" {{ arguments }} .
+        --build-arg BUILD_TIME="{{ committed }}" {{ arguments }} .
 
 # The static binary of the first release: target/first-release/first.
 [private]
 first-release target=(arch() + "-unknown-linux-musl"):
+    #!/usr/bin/env bash
+    set -euo pipefail
+    if [ -e target/first-release/first ]; then exit; fi
     mkdir -p target/first-release
     git archive 4c87155 | tar --extract --directory target/first-release
-    cd target/first-release && {{ quote(just_executable()) }} dist {{ target }}
-    cp target/first-release/dist/portolan target/first-release/first
+    cd target/first-release
+    {{ quote(just_executable()) }} dist {{ target }}
+    cp dist/portolan first
 
 # Servers of the first release and of today as members of one cluster, while hosts are upgraded; as root.
 old-member: first-release

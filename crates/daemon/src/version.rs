@@ -13,7 +13,7 @@ pub(crate) const REVISION: &str = match option_env!("PORTOLAN_REVISION") {
     None => "",
 };
 
-/// When it was built, in RFC 3339; empty where the build did not say.
+/// When it was built, or its commit was made, in RFC 3339; empty where the build did not say.
 pub(crate) const BUILD_TIME: &str = match option_env!("PORTOLAN_BUILD_TIME") {
     Some(time) => time,
     None => "",
