@@ -28,11 +28,13 @@ struct State {
     due: Option<Instant>,
     /// How often this version was told.
     sent: u32,
-    /// The id of the last message.
-    id: u16,
+    /// The id of the last message, until that is answered.
+    awaited: Option<u16>,
+    /// Since when messages get no answer, of whichever version.
+    silent_since: Option<Instant>,
     /// Until when the next version waits.
     rest: Instant,
-    /// When the last version was not taken, and the answer if there was one.
+    /// The time at which the last version was refused or given up, and the answer to it.
     failure: Option<(Instant, Option<Rcode>)>,
 }
 
@@ -80,7 +82,8 @@ impl Notices {
         let state = state.or_insert(State {
             due: None,
             sent: 0,
-            id: 0,
+            awaited: None,
+            silent_since: None,
             rest: now,
             failure: None,
         });
@@ -105,8 +108,14 @@ impl Notices {
             let is_due = |state: &State| state.due.is_some_and(|due| due <= now);
             let mut states = self.by_zone.iter_mut();
             let ((apex, secondary), state) = states.find(|(_, state)| is_due(state))?;
+            let is_silent = state
+                .silent_since
+                .is_some_and(|since| now >= since + SILENCE);
             if state.sent == MOST {
                 state.due = None;
+            }
+            if state.sent == MOST || is_silent {
+                state.silent_since = None;
                 if state.failure.replace((now, None)).is_none() {
                     return Some(Err((apex.clone(), *secondary)));
                 }
@@ -117,7 +126,8 @@ impl Notices {
             }
             state.due = Some(now + PATIENCE * 2_u32.pow(state.sent));
             state.sent += 1;
-            state.id = id;
+            state.awaited = Some(id);
+            state.silent_since.get_or_insert(now);
             return Some(Ok(Notice {
                 apex: apex.clone(),
                 secondary: *secondary,
@@ -131,12 +141,15 @@ impl Notices {
         let state = self
             .by_zone
             .get_mut(&(notice.apex.clone(), notice.secondary));
-        let is_awaited = |state: &&mut State| state.sent > 0 && state.id == notice.id;
+        let is_awaited = |state: &&mut State| state.awaited == Some(notice.id);
         let Some(state) = state.filter(is_awaited) else {
             return Verdict::Unasked;
         };
-        state.due = None;
-        state.sent = 0;
+        (state.awaited, state.silent_since) = (None, None);
+        // Otherwise a newer version waits to be told.
+        if state.sent > 0 {
+            (state.due, state.sent) = (None, 0);
+        }
         let is_taken = rcode == Rcode::NOERROR;
         let had_failed = state.failure.is_some();
         state.failure = (!is_taken).then_some((now, Some(rcode)));
@@ -172,6 +185,10 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How often a version is told (RFC 1996 §3.6). The last answer is awaited for 16 s.
 const MOST: u32 = 5;
+
+/// How long a secondary may be silent: the time of all tries of one version. A zone that keeps
+/// changing never gets to the last of them.
+const SILENCE: Duration = PATIENCE.saturating_mul(2_u32.pow(MOST) - 1);
 
 #[cfg(test)]
 mod tests {
@@ -227,6 +244,25 @@ mod tests {
     #[test]
     fn who_does_not_answer_is_told_again_and_then_given_up() {
         assert_eq!(run(60, 1, false), (vec![0, 1, 3, 7, 15], vec![31]));
+    }
+
+    #[test]
+    fn who_does_not_answer_is_noticed_while_the_zone_keeps_changing() {
+        let (sent, lost) = run(60, 60, false);
+        assert_eq!(sent, (0..60).step_by(4).collect::<Vec<_>>());
+        assert_eq!(lost, [32]);
+    }
+
+    #[test]
+    fn an_answer_that_comes_after_the_next_change_counts_and_that_change_is_told() {
+        let now = Instant::now();
+        let mut notices = Notices::default();
+        notices.changed(&apex(), 0, now);
+        assert_eq!(notices.next(now, 5), Some(Ok(notice(0, 5))));
+        notices.changed(&apex(), 0, now);
+        let verdict = notices.answered(&notice(0, 5), Rcode::NOERROR, now);
+        assert_eq!(verdict, Verdict::Taken);
+        assert_eq!(notices.next(now + GAP, 6), Some(Ok(notice(0, 6))));
     }
 
     #[test]
