@@ -16,8 +16,10 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use nix::sys::signal::Signal;
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
+use portolan_testkit::process::PATIENCE;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
@@ -106,6 +108,25 @@ fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
             );
         }
     }
+    Ok(())
+}
+
+#[test]
+fn a_secondary_that_a_reload_brings_is_notified() -> anyhow::Result<()> {
+    let [first, second] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0"));
+    let (first, second) = (first?, second?);
+    let to = |socket: &UdpSocket| socket.local_addr().map(|at| format!("to {at}\n"));
+    let is_notified = |socket: &UdpSocket| {
+        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.recv(&mut [0; 512])
+    };
+    let (server, _) = serve(ZONE, &format!("transfer {{\n{}}}", to(&first)?))?;
+    is_notified(&first).context("no NOTIFY at the start")?;
+    let file = server.process().directory().join("Corefile");
+    let corefile = fs::read_to_string(&file)?;
+    fs::write(&file, corefile.replace(&to(&first)?, &to(&second)?))?;
+    server.process().signal(Signal::SIGUSR1)?;
+    is_notified(&second).with_context(|| server.output())?;
     Ok(())
 }
 

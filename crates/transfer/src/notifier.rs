@@ -101,7 +101,8 @@ impl Notifier {
 
     /// Follows the versions of zones until there are no more.
     pub async fn run(mut self, mut versions: watch::Receiver<Arc<Zones>>) {
-        versions.mark_changed();
+        let zones = Arc::clone(&versions.borrow_and_update());
+        self.begin(zones).await;
         let mut buffer = vec![0; MOST_OCTETS];
         loop {
             self.show_failures();
@@ -128,6 +129,15 @@ impl Notifier {
         }
     }
 
+    /// Tells of all zones, also of those whose journals have outlived a reload: that may have
+    /// brought another secondary, key or source.
+    async fn begin(&mut self, zones: Arc<Zones>) {
+        self.follow(Arc::clone(&zones)).await;
+        for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
+            self.changed(zone.apex());
+        }
+    }
+
     /// Takes the zones as they are now.
     async fn follow(&mut self, zones: Arc<Zones>) {
         let mut journals = Journals::clone(&self.journals.load());
@@ -142,12 +152,16 @@ impl Notifier {
         };
         self.journals.store(Arc::new(journals));
         self.notices.gone(|apex| served.zone(apex).is_some());
-        let now = now();
         for zone in changed {
-            for (number, secondary) in self.secondaries.iter().enumerate() {
-                if secondary.has(zone.apex()) {
-                    self.notices.changed(zone.apex(), number, now);
-                }
+            self.changed(zone.apex());
+        }
+    }
+
+    /// Has the secondaries of a zone told of it.
+    fn changed(&mut self, apex: &Name) {
+        for (number, secondary) in self.secondaries.iter().enumerate() {
+            if secondary.has(apex) {
+                self.notices.changed(apex, number, now());
             }
         }
     }
