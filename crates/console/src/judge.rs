@@ -397,20 +397,23 @@ impl Facts {
             }
             Suspicion::OtherBlock(other) => {
                 let asked = self.block.clone().unwrap_or_default();
-                let other = match &other.written {
-                    Some(written) => format!("\"{}\" ({written})", other.name),
-                    None => format!("\"{}\"", other.name),
+                let quoted = |block: &Told| Told {
+                    name: format!("\"{}\"", block.name),
+                    ..block.clone()
                 };
+                // A dot alone would be read as the end of a sentence.
+                let asked = match &*asked.name {
+                    "." => quoted(&asked),
+                    _ => asked,
+                };
+                let other = quoted(other).phrase();
                 (
                     "other_block",
                     format!(
                         "{has} it in the server block {other}, and {} is asked.",
                         asked.phrase()
                     ),
-                    match &*asked.name {
-                        "." => "Add docker-cluster to the server block \".\".".to_owned(),
-                        name => format!("Add docker-cluster to {name}."),
-                    },
+                    format!("Add docker-cluster to {}.", asked.name),
                 )
             }
         }

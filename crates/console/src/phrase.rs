@@ -109,6 +109,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_state_of_a_record_is_told_in_words() {
+        let told = |state: &str, reason: Option<&str>| {
+            let row = Row {
+                name: "a.example.".to_owned(),
+                rtype: "A".to_owned(),
+                value: "192.0.2.1".to_owned(),
+                ttl: 60,
+                stage: "hosts".to_owned(),
+                state: state.to_owned(),
+                reason: reason.map(str::to_owned),
+                owner: Owner::default(),
+            };
+            row.state_phrase()
+        };
+        assert_eq!(told("served", None), "served");
+        let hidden = told("hidden", Some("zone_data"));
+        assert_eq!(hidden, "hidden: the zone has its own records");
+        assert_eq!(told("hidden", Some("newer")), "hidden: newer");
+    }
+
+    #[test]
     fn lists_are_told_as_people_tell_them() {
         let parts = ["a", "b", "c", "d"].map(str::to_owned);
         assert_eq!(all(&parts[..1]), "a");

@@ -24,7 +24,7 @@ pub(crate) struct Cli {
     pub(crate) extra: Vec<String>,
 }
 
-/// Flags of every command.
+/// Flags of the server, which may stand behind any command.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Options of the server")]
 pub(crate) struct Options {

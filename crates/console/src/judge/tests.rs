@@ -271,6 +271,21 @@ fn who_almost_has_a_name_is_told() {
 }
 
 #[test]
+fn the_root_block_is_named_in_a_remedy() {
+    let facts = Facts {
+        block: Some(told(".", None)),
+        suspects: vec![Suspect {
+            owner: container("web", true),
+            why: Suspicion::OtherBlock(told("lan", None)),
+        }],
+        ..facts()
+    };
+    let expected = "Nobody here knows @. Container web has it in the server block \"lan\", and \
+                    \".\" is asked. Upstreams are asked. -> Add docker-cluster to \".\".";
+    check(&facts, "other_block", expected);
+}
+
+#[test]
 fn who_had_a_name_is_told_and_who_may_have_one() {
     let gone = |owner, is_member_away| Facts {
         gone: Some(Gone {
