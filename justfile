@@ -87,7 +87,7 @@ bench-peers *arguments: dist
     cargo bench --locked --bench queries -- --binary dist/portolan --write docs {{ arguments }}
 
 # The time of the last commit stands for that of a build, so that one commit is compiled once.
-committed := "$(TZ=UTC git log -1 --date=format-local:%FT%TZ --format=%cd)"
+committed := "$(TZ=UTC git log -1 --no-show-signature --date=format-local:%FT%TZ --format=%cd)"
 
 # The static binary of this machine's architecture, as the image has it: dist/portolan. Relocations are packed: without that
 # they take half a megabyte.
@@ -116,12 +116,14 @@ image *arguments: dist
 first-release target=(arch() + "-unknown-linux-musl"):
     #!/usr/bin/env bash
     set -euo pipefail
-    if [ -e target/first-release/first ]; then exit; fi
+    made="{{ target }} $(rustc --version)"
+    if [ "$(cat target/first-release/made 2>/dev/null)" = "$made" ]; then exit; fi
     mkdir -p target/first-release
     git archive 4c87155 | tar --extract --directory target/first-release
     cd target/first-release
     {{ quote(just_executable()) }} dist {{ target }}
     cp dist/portolan first
+    echo "$made" >made
 
 # Servers of the first release and of today as members of one cluster, while hosts are upgraded; as root.
 old-member: first-release
