@@ -256,8 +256,15 @@ impl Site {
             let response = client.query(name, RecordType::A).ok()?;
             (!response.answers.is_empty()).then_some(())
         };
-        process::wait_for(is_known)
-            .with_context(|| format!("{name} is not known: {}", self.process.lines().join("\n")))
+        // Not `wait_for`, whose rests would be measured.
+        let begin = process::clock();
+        while is_known().is_none() {
+            if begin.elapsed() > process::PATIENCE {
+                bail!("{name} is not known: {}", self.process.lines().join("\n"));
+            }
+            process::pause(Duration::from_millis(5));
+        }
+        Ok(())
     }
 }
 
