@@ -53,7 +53,7 @@ advisories:
 
 # Cost of a look-up and of a change; cost of a query beside other servers (docs/performance.md).
 bench *arguments:
-    cargo bench --locked --bench lookup
+    cargo bench --locked -p portolan-table --bench lookup
     cargo bench --locked --bench queries -- {{ arguments }}
 
 # How servers share names, and what breaks it: bars, medians, worst cases; as root.
