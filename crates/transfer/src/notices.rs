@@ -1,11 +1,14 @@
 //! Whom to tell of which zone, and when (RFC 1996).
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use tokio::time::Instant;
+
+use crate::failures::NotifyFailure;
 
 /// What is to be told, and what was.
 ///
@@ -47,19 +50,6 @@ pub struct Notice {
     pub secondary: usize,
     /// The id.
     pub id: u16,
-}
-
-/// The last version of a zone, which a secondary has not taken.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Untaken<'a> {
-    /// The zone.
-    pub(crate) apex: &'a Name,
-    /// Number of the secondary.
-    pub(crate) secondary: usize,
-    /// When that became clear.
-    pub(crate) at: Instant,
-    /// Its answer, if there was one.
-    pub(crate) rcode: Option<Rcode>,
 }
 
 /// What a secondary makes of a message.
@@ -160,19 +150,21 @@ impl Notices {
         }
     }
 
-    /// What secondaries have not taken.
-    pub(crate) fn untaken(&self) -> impl Iterator<Item = Untaken<'_>> {
-        self.by_zone
-            .iter()
-            .filter_map(|((apex, secondary), state)| {
-                let (at, rcode) = state.failure?;
-                Some(Untaken {
-                    apex,
-                    secondary: *secondary,
-                    at,
-                    rcode,
-                })
+    /// What secondaries have not taken. `server` gives the address of one by its number.
+    pub(crate) fn failures(
+        &self,
+        server: impl Fn(usize) -> Option<SocketAddr>,
+    ) -> Vec<NotifyFailure> {
+        let failures = self.by_zone.iter().filter_map(|((apex, number), state)| {
+            let (at, rcode) = state.failure?;
+            Some(NotifyFailure {
+                apex: apex.clone(),
+                server: server(*number)?,
+                at,
+                rcode,
             })
+        });
+        failures.collect()
     }
 }
 
@@ -291,7 +283,8 @@ mod tests {
             notices.answered(&notice(1, 8), Rcode::REFUSED, now + GAP),
             Verdict::Unasked
         );
-        let untaken: Vec<_> = notices.untaken().map(|it| (it.at, it.rcode)).collect();
+        let failures = notices.failures(|_| "192.0.2.1:53".parse().ok());
+        let untaken: Vec<_> = failures.iter().map(|it| (it.at, it.rcode)).collect();
         assert_eq!(untaken, [(now + GAP, Some(Rcode::REFUSED))]);
         notices.gone(|_| false);
         assert_eq!(notices.poll_timeout(), None);

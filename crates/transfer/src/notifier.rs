@@ -31,7 +31,6 @@ use tracing::warn;
 
 use crate::Notice;
 use crate::Notices;
-use crate::NotifyFailure;
 use crate::NotifyFailures;
 use crate::Verdict;
 use crate::clock::now;
@@ -267,15 +266,8 @@ impl Notifier {
 
     /// Writes down which secondaries do not listen.
     fn show_failures(&self) {
-        let failures = self.notices.untaken().filter_map(|untaken| {
-            Some(NotifyFailure {
-                apex: untaken.apex.clone(),
-                server: self.secondaries.get(untaken.secondary)?.server,
-                at: untaken.at,
-                rcode: untaken.rcode,
-            })
-        });
-        self.failures.set(failures.collect());
+        let server = |number: usize| Some(self.secondaries.get(number)?.server);
+        self.failures.set(self.notices.failures(server));
     }
 
     /// Counts what became of a version.
