@@ -1,5 +1,6 @@
 //! Arguments.
 
+use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -34,7 +35,7 @@ impl Options {
             let value = arguments.next().with_context(usage)?;
             match argument.as_str() {
                 "--names" => options.names = value.parse().with_context(usage)?,
-                "--binary" => options.binary = value.into(),
+                "--binary" => options.binary = fs::canonicalize(&value).context(value)?,
                 "--only" => options.only.push(phase(&value)?),
                 _ => bail!(usage()),
             }
