@@ -19,7 +19,7 @@
 //!                    ^    |                                                ^
 //!             joined |    | left, or not in the roster for 5 s             |
 //!                    |    v                                                |
-//!                    failed --> served until `dead_hold` is over           |
+//!                    failed --> served until its hold is over              |
 //!                    |    |                                                |
 //!                    |    +--> forgotten 60 s after that                   |
 //!                    +---------------- Bye, or replaced -------------------+

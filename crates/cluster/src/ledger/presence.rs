@@ -26,6 +26,13 @@ const MISSING: Duration = Duration::from_secs(5);
 /// Longest time that the records of a member that left are kept.
 const MAX_HOLD: Duration = Duration::from_secs(60);
 
+/// A member that is found dead so soon after a new heartbeat may be alive: who
+/// was cut off comes back with verdicts on all others, and memberlist believes them.
+const DOUBT: Duration = Duration::from_secs(3);
+
+/// A member that is alive has refuted its death within this.
+const REFUTATION: Duration = Duration::from_millis(1_500);
+
 /// For so long others are told that a former instance is no more. Until then
 /// they have found out themselves.
 const TELL_FORMER: Duration = Duration::from_secs(15);
@@ -149,7 +156,8 @@ impl Ledger {
             return;
         };
         let hold = if member.served {
-            self.rules.dead_hold
+            let doubt = (member.heard + DOUBT).saturating_duration_since(now);
+            self.rules.dead_hold.max(doubt.min(REFUTATION))
         } else {
             Duration::ZERO
         };

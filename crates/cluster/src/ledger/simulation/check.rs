@@ -103,7 +103,7 @@ impl World<'_> {
             for viewer in self.running() {
                 for (former, at) in hosts.iter().enumerate().take(new) {
                     if *at == host {
-                        self.lose(viewer, former);
+                        self.take_for_left(viewer, former);
                     }
                 }
             }
@@ -114,10 +114,10 @@ impl World<'_> {
     /// would have left: also once the other is back, as that event may be lost, and
     /// its ledger hears of it only with the next roster.
     pub(super) fn excuse(&mut self, viewer: usize, subject: usize) {
-        let (now, is_hasty) = (self.now, self.flaw == Some(Flaw::Hasty));
+        let now = self.now;
         for bridge in &mut self.bridges {
             let is_wrong = if subject == bridge.old {
-                now < bridge.killed + DETECTION && !is_hasty
+                now < bridge.killed + DETECTION
             } else {
                 subject == bridge.new
             };

@@ -11,6 +11,9 @@ use super::process::State;
 use super::world::Event;
 use super::world::Flaw;
 use super::world::World;
+use crate::wire::Bye;
+use crate::wire::Message;
+use crate::wire::Stamp;
 
 /// A failure is found out after 5 to 8 seconds.
 const DETECTION: std::ops::Range<u64> = 5_000..8_000;
@@ -105,6 +108,20 @@ impl World<'_> {
         if self.is_connected(viewer, subject).is_some() {
             self.meet_soon(viewer, subject, REJOIN);
         }
+    }
+
+    /// A member hears a good-bye that another one never said.
+    pub(super) fn take_for_left(&mut self, viewer: usize, subject: usize) {
+        let bye = Message::Bye(Bye {
+            owner: self.processes[subject].id.clone(),
+            stamp: Stamp::default(),
+            hold_ms: 0,
+        });
+        let process = &mut self.processes[viewer];
+        let actions = process
+            .ledger
+            .receive(&bye.encode(), process.clock(self.now));
+        self.after(viewer, actions);
     }
 
     /// A member will find another.

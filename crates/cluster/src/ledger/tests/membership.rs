@@ -4,6 +4,7 @@ use super::*;
 fn a_member_that_failed_is_withdrawn_at_once_and_served_again_when_it_is_back() {
     let mut bench = Bench::new();
     let a = bench.with_a();
+    bench.pass(3_000);
     assert_eq!(bench.served(), ["a/7"]);
     let actions = bench.act(|ledger, now| ledger.left(a.clone(), now));
     assert_eq!(withdrawals(&actions), [Withdrawal::Failed]);
@@ -16,6 +17,34 @@ fn a_member_that_failed_is_withdrawn_at_once_and_served_again_when_it_is_back() 
         [("a".into(), "a".into())],
         "there may be something newer"
     );
+}
+
+#[test]
+fn a_member_that_was_just_heard_has_time_to_refute_its_death() {
+    let mut bench = Bench::new();
+    let a = bench.with_a();
+    bench.pass(10_000);
+    bench.receive(&digest(&a, &a, 1, 1));
+    bench.pass(1_000);
+    let mut actions = vec![bench.act(|ledger, now| ledger.left(a.clone(), now))];
+    actions.push(bench.pass(1_499));
+    actions.push(bench.joined(&a, 2));
+    actions.push(bench.pass(10_000));
+    assert!(actions.iter().all(|actions| actions.changes.is_empty()));
+    assert_eq!(bench.served(), ["a/7"]);
+}
+
+#[test]
+fn the_time_to_refute_ends_three_seconds_after_the_heartbeat_at_the_latest() {
+    for (silence, wait) in [(0, 1_500), (1_000, 1_500), (2_600, 400)] {
+        let mut bench = Bench::new();
+        let a = bench.with_a();
+        bench.pass(silence);
+        bench.act(|ledger, now| ledger.left(a.clone(), now));
+        bench.pass(wait - 1);
+        assert_eq!(bench.served(), ["a/7"], "silent for {silence} ms");
+        assert_eq!(withdrawals(&bench.pass(1)), [Withdrawal::Failed]);
+    }
 }
 
 #[test]
@@ -82,6 +111,7 @@ fn a_good_bye_that_comes_first_or_last_counts_as_well() {
     bench.receive(&bye(&b, 60_000));
     bench.joined(&b, 3);
     bench.receive(&snapshot(&b, 1, 1, &[1]));
+    bench.pass(3_000);
     assert_eq!(bench.served(), ["a/7"]);
     bench.act(|ledger, now| ledger.left(a.clone(), now));
     assert!(
@@ -239,6 +269,7 @@ fn so_many_members_and_no_more_are_followed() {
     }
     let actions = bench.joined(&id("one-more", 1), 2);
     assert!(matches!(&actions.notices[..], [Notice::BadMessage(_)]));
+    bench.pass(3_000);
     bench.act(|ledger, now| ledger.left(id("n3", 1), now));
     let actions = bench.joined(&id("one-more", 1), 2);
     assert!(matches!(&actions.notices[..], [Notice::Joined(..)]));

@@ -50,6 +50,7 @@ fn a_member_that_fails_is_missed_for_an_hour_and_one_that_leaves_is_not() {
     let a = bench.with_a();
     others(&mut bench);
     bench.receive(&statement(&a, 1, true));
+    bench.pass(3_000);
     bench.act(|ledger, now| ledger.left(a, now));
     for (minutes, is_missed) in [(0, true), (59, true), (1, false), (1, false)] {
         bench.now += Duration::from_mins(minutes);
