@@ -42,8 +42,8 @@ fn bad_labels_are_a_problem_while_their_containers_run() -> anyhow::Result<()> {
     let mut engine = Engine::start()?;
     engine.run("a", "http://a.example.org/");
     let site = engine.serve("", &[])?;
-    let one = Some("1 container has labels that cannot be used.");
-    let two = Some("2 containers have labels that cannot be used.");
+    let one = Some("1 container has labels or variables that cannot be used.");
+    let two = Some("2 containers have labels or variables that cannot be used.");
     await_problem(&site, "bad_labels", one)?;
     engine.run("b", "b.example.org,b..example.org");
     await_problem(&site, "bad_labels", two)?;

@@ -125,7 +125,7 @@ pub struct Health {
     pub bad_routers: u64,
     /// Files of Traefik's that cannot be read.
     pub bad_files: Vec<String>,
-    /// Running containers with labels that cannot be used.
+    /// Running containers with labels or variables that cannot be used.
     pub bad_labels: u64,
     /// A label that gives a container a name; none without an engine.
     pub label: Option<String>,

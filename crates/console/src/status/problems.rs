@@ -329,8 +329,8 @@ impl Health {
         }
         if self.bad_labels > 0 {
             let title = match self.bad_labels {
-                1 => "1 container has labels that cannot be used.".to_owned(),
-                many => format!("{many} containers have labels that cannot be used."),
+                1 => "1 container has labels or variables that cannot be used.".to_owned(),
+                many => format!("{many} containers have labels or variables that cannot be used."),
             };
             let remedy = "The log has each container, and what is wrong with it.".into();
             problems.push(warning("bad_labels", title, String::new(), remedy));
