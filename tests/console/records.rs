@@ -62,6 +62,45 @@ fn a_container_that_replaces_another_is_the_owner() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_record_is_hidden_if_its_block_is_not_asked_about_the_name() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let names = "app.example.org,app.lab.example.org,app.example.net,app.v.example.org,*.com";
+    engine.run("web", names);
+    let site = Site::start(&format!(
+        "example.org:@dns example.com:@dns {{
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    docker-cluster {{
+        docker_socket {}
+        host_ip 192.0.2.10
+    }}
+}}
+lab.example.org:@dns {{
+    bind 127.0.0.1
+    whoami
+}}
+v.example.org:@dns {{
+    bind 127.0.0.1
+    view others {{
+        expr client_ip() == '192.0.2.99'
+    }}
+    whoami
+}}
+",
+        engine.host()
+    ))?;
+    for name in ["app.example.org", "app.v.example.org", "any.example.com"] {
+        site.ports.await_address(name, [192, 0, 2, 10])?;
+    }
+    let hidden = ["app.example.net.", "app.lab.example.org."];
+    for name in hidden {
+        ensure!(site.ports.address(name)?.is_none(), "{name}");
+    }
+    await_rows(&site, "type=A&state=hidden", "/name", &hidden)?;
+    await_rows(&site, "type=A&state=hidden", "/reason", &["not_asked"; 2])
+}
+
 /// Waits until the rows that a query finds have these values in a field.
 pub(super) fn await_rows(
     site: &Site,

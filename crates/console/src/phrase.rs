@@ -48,6 +48,7 @@ impl Row {
             Some("beside_other_data") => "the name has other records",
             Some("several_aliases") => "another alias comes first",
             Some("earlier_stage") => "another directive comes first",
+            Some("not_asked") => "its server block is not asked about the name",
             Some("zone_data") => "the zone has its own records",
             Some("delegated") => "the zone delegates it",
             Some("signed_zone") => "the zone was signed elsewhere",

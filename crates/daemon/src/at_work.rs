@@ -1,5 +1,7 @@
 //! The configuration in effect, as people are told of it.
 
+mod scope;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,6 +15,7 @@ use portolan_server::{Block, LocalLayer};
 use portolan_table::LayerId;
 use tokio::time::timeout;
 
+use self::scope::Scope;
 use crate::source::{Engine, Shown, Tellers};
 use crate::translate;
 use crate::turnover::now;
@@ -48,6 +51,8 @@ pub(crate) struct Layout {
 pub(crate) struct BlockAtWork {
     /// What answers its queries, for each listener.
     at_work: Vec<Arc<Block>>,
+    /// The queries that it is for.
+    scope: Scope,
     /// Its first zone.
     pub(crate) zone: Name,
     /// Where it is written.
@@ -114,14 +119,18 @@ impl Layout {
         self.blocks.iter().find(is_it)
     }
 
+    /// Whether some query for a name may come to a server block.
+    pub(crate) fn is_asked(&self, block: &BlockAtWork, name: &Name) -> bool {
+        let all = self.blocks.iter().map(|block| &block.scope);
+        block.scope.has(name, all)
+    }
+
     /// The directive that a layer is of.
     pub(crate) fn plugin(&self, layer: LayerId) -> &'static str {
         let source = self.sources.iter().find(|source| source.has(layer));
         source.map_or("", |source| source.plugin)
     }
-}
 
-impl Layout {
     /// For how long a container is still heard that has lost its process.
     pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
         for engine in self.engines() {
@@ -198,6 +207,7 @@ impl BlockAtWork {
         Self {
             at_work,
             resolver,
+            scope: Scope::of(block),
             zone: zone.cloned().unwrap_or_else(Name::root),
             written: first.map_or_else(String::new, |key: &Located<_>| written(&key.position)),
             stages: stages

@@ -18,7 +18,10 @@ pub(super) fn everywhere(
 ) -> Option<&'static str> {
     let mut reason = in_layer(row);
     for block in layout.blocks.iter().filter(|block| block.has(row.layer)) {
-        reason = Some(in_block(block, name, row, all)?);
+        reason = match layout.is_asked(block, name) {
+            true => Some(in_block(block, name, row, all)?),
+            false => reason.or(Some("not_asked")),
+        };
     }
     reason
 }
