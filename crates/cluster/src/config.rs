@@ -58,7 +58,7 @@ pub struct Seed {
 pub struct Rules {
     /// Zones that the names of other members must be in; none for any.
     pub allowed_zones: Vec<Name>,
-    /// How long the records of a member that failed are kept. Default 0.
+    /// How long the records of a member that failed are kept at least. Default 0.
     pub dead_hold: Duration,
     /// How long other members keep our records after we said good-bye: a
     /// restart within that time leaves no gap. Default 400 ms.

@@ -26,7 +26,7 @@ const MISSING: Duration = Duration::from_secs(5);
 /// Longest time that the records of a member that left are kept.
 const MAX_HOLD: Duration = Duration::from_secs(60);
 
-/// A member that is found dead so soon after a new heartbeat may be alive: who
+/// A member that is found dead so soon after it was heard may be alive: a member that
 /// was cut off comes back with verdicts on all others, and memberlist believes them.
 const DOUBT: Duration = Duration::from_secs(3);
 

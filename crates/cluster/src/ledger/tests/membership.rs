@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_member_that_failed_is_withdrawn_at_once_and_served_again_when_it_is_back() {
+fn a_member_that_failed_in_silence_is_withdrawn_at_once_and_served_again_when_it_is_back() {
     let mut bench = Bench::new();
     let a = bench.with_a();
     bench.pass(3_000);
@@ -120,6 +120,15 @@ fn a_good_bye_that_comes_first_or_last_counts_as_well() {
     );
     bench.joined(&a, 2);
     assert!(bench.served().is_empty());
+}
+
+#[test]
+fn a_late_good_bye_does_not_lengthen_the_time_to_refute() {
+    let mut bench = Bench::new();
+    let a = bench.with_a();
+    bench.act(|ledger, now| ledger.left(a.clone(), now));
+    bench.receive(&bye(&a, 60_000));
+    assert_eq!(withdrawals(&bench.pass(1_500)), [Withdrawal::Left]);
 }
 
 #[test]
