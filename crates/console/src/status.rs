@@ -167,6 +167,8 @@ pub struct Absent {
     /// How many of its names were withdrawn, how long ago in words, and when; none if that
     /// is long ago.
     pub withdrawn: Option<(usize, String, String)>,
+    /// Whether its names are still answered.
+    pub is_held: bool,
 }
 
 /// A secondary that does not take NOTIFY.
@@ -379,7 +381,10 @@ mod tests {
         health.members_away = vec![Absent {
             name: "attic".to_owned(),
             withdrawn: Some(withdrawn),
+            is_held: true,
         }];
+        assert_eq!(health.judge().text, "Its names are still answered.");
+        health.members_away[0].is_held = false;
         let status = health.judge();
         assert_eq!(status.title, "attic is away.");
         let text = "Its 18 names were withdrawn 5 min ago. All others are answered.";

@@ -1,6 +1,5 @@
 //! What can be wrong, and its sentences.
 
-use super::Absent;
 use super::Health;
 use super::Problem;
 use crate::phrase::all;
@@ -78,17 +77,21 @@ impl Health {
                 ..critical("docker_away", "Docker is away.".into(), text, remedy)
             });
         }
-        for Absent { name, withdrawn } in &self.members_away {
-            let title = format!("{name} is away.");
+        for absent in &self.members_away {
+            let title = format!("{} is away.", absent.name);
+            let withdrawn = absent.withdrawn.as_ref().filter(|_| !absent.is_held);
             let names = match withdrawn {
                 Some((1, ago, _)) => format!("Its name was withdrawn {ago} ago."),
                 Some((names, ago, _)) => format!("Its {names} names were withdrawn {ago} ago."),
                 None => "Its names were withdrawn.".to_owned(),
             };
-            let text = format!("{names} All others are answered.");
+            let text = match absent.is_held {
+                true => "Its names are still answered.".to_owned(),
+                false => format!("{names} All others are answered."),
+            };
             let remedy = "See whether the host runs, and whether port 7946 is open to it.".into();
             problems.push(Problem {
-                since: withdrawn.as_ref().map(|(.., since)| since.clone()),
+                since: withdrawn.map(|(.., since)| since.clone()),
                 ..critical("member_failed", title, text, remedy)
             });
         }

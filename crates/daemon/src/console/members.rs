@@ -31,6 +31,7 @@ impl Console {
             Absent {
                 name: member.name.clone(),
                 withdrawn: withdrawn.map(|(names, at)| (names, age(since(at)), stamp(at))),
+                is_held: member.served,
             }
         });
         away.collect()
