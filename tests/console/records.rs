@@ -101,6 +101,51 @@ v.example.org:@dns {{
     await_rows(&site, "type=A&state=hidden", "/reason", &["not_asked"; 2])
 }
 
+#[test]
+fn a_record_that_a_rewritten_query_reaches_is_served() -> anyhow::Result<()> {
+    let site = Site::start(
+        "example.org:@dns {
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    rewrite name exact nas.example.org nas.lan
+    hosts /dev/null lan {
+        192.0.2.1 nas.lan
+    }
+}
+",
+    )?;
+    site.ports
+        .await_address("nas.example.org", [192, 0, 2, 1])?;
+    await_rows(&site, "type=A", "/state", &["served"])
+}
+
+#[test]
+fn a_name_of_a_hosts_file_in_another_block_is_explained() -> anyhow::Result<()> {
+    let corefile = "example.org:@dns {
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    hosts lines
+}
+lab.example.org:@dns {
+    bind 127.0.0.1
+    hosts /dev/null
+}
+";
+    let site = Site::start_with(corefile, |launch, _| {
+        launch.file("lines", "192.0.2.1 nas.lab.example.org\n")
+    })?;
+    await_rows(&site, "type=A", "/reason", &["not_asked"])?;
+    let port = site.ports.server().port();
+    let explained = told(
+        &site,
+        &format!("explain?name=nas.lab.example.org&to=:{port}"),
+    )?;
+    ensure!(explained["cause"] == "other_block", "{explained}");
+    let remedy = "Add the name to the server block lab.example.org.";
+    ensure!(explained["remedy"] == remedy, "{explained}");
+    Ok(())
+}
+
 /// Waits until the rows that a query finds have these values in a field.
 pub(super) fn await_rows(
     site: &Site,

@@ -226,7 +226,7 @@ pub enum Suspicion {
     },
     /// There is no address for the name.
     NoAddress,
-    /// The container is known in another server block.
+    /// The owner is known in another server block.
     OtherBlock(Told),
     /// Another reason, such as why an object of Kubernetes is left out.
     LeftOut {

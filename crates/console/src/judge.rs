@@ -407,13 +407,17 @@ impl Facts {
                     _ => asked,
                 };
                 let other = quoted(other).phrase();
+                let remedy = match &*suspect.owner.kind {
+                    "container" | "service" => format!("Add docker-cluster to {}.", asked.name),
+                    _ => format!("Add the name to the server block {}.", asked.name),
+                };
                 (
                     "other_block",
                     format!(
                         "{has} it in the server block {other}, and {} is asked.",
                         asked.phrase()
                     ),
-                    format!("Add docker-cluster to {}.", asked.name),
+                    remedy,
                 )
             }
         }

@@ -109,8 +109,8 @@ impl Console {
     fn listener(&self, text: &str) -> Result<ListenAddr, Fault> {
         let listeners = self.0.server.listeners();
         let is_it = |listener: &&ListenAddr| {
-            let known = listener.to_string();
-            known == text || known == format!(":{text}") || listener.port.to_string() == text
+            let port = text.strip_prefix(':').unwrap_or(text);
+            listener.to_string() == text || listener.port.to_string() == port
         };
         listeners.iter().find(is_it).copied().ok_or_else(|| {
             let known: Vec<String> = listeners.iter().map(ToString::to_string).collect();

@@ -367,8 +367,29 @@ impl Gathering<'_> {
                 });
             }
         }
+        for held in self.rows.iter().filter(|held| !is_mine(held.row.layer)) {
+            // Containers and services of this host are witnesses.
+            let is_witness =
+                held.owner.here && matches!(&*held.owner.kind, "container" | "service");
+            if !is_witness
+                && !suspects.iter().any(|it| it.owner == held.owner)
+                && let Some(why) = self.other_block(held.row.layer)
+            {
+                let owner = held.owner.clone();
+                suspects.push(Suspect { owner, why });
+            }
+        }
         suspects.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
         suspects
+    }
+
+    /// That a layer is of another server block.
+    fn other_block(&self, layer: LayerId) -> Option<Suspicion> {
+        let other = self.layout.blocks.iter().find(|block| block.has(layer))?;
+        Some(Suspicion::OtherBlock(Told {
+            name: plain(&other.zone),
+            written: Some(other.written.clone()),
+        }))
     }
 
     /// The owner that a container or service is.
@@ -396,13 +417,7 @@ impl Gathering<'_> {
         let is_mine = self.block.is_some_and(|block| block.has(layer));
         let docker = || self.block.and_then(|block| block.place("docker-cluster"));
         Some(match &witness.reason {
-            Reason::Served(_) if !is_mine => {
-                let other = self.layout.blocks.iter().find(|block| block.has(layer))?;
-                Suspicion::OtherBlock(Told {
-                    name: plain(&other.zone),
-                    written: Some(other.written.clone()),
-                })
-            }
+            Reason::Served(_) if !is_mine => self.other_block(layer)?,
             _ if !is_mine => return None,
             Reason::Served(_) | Reason::VariablesNotRead | Reason::ServicesNotRead => return None,
             Reason::Stopped => Suspicion::Stopped,

@@ -18,7 +18,11 @@ pub(super) fn everywhere(
 ) -> Option<&'static str> {
     let mut reason = in_layer(row);
     for block in layout.blocks.iter().filter(|block| block.has(row.layer)) {
-        reason = match layout.is_asked(block, name) {
+        // A rewritten query stays in its block, and a zone goes to secondaries as a whole.
+        let is_asked = layout.is_asked(block, name)
+            || block.place("rewrite").is_some()
+            || block.zones.around(name).is_some();
+        reason = match is_asked {
             true => Some(in_block(block, name, row, all)?),
             false => reason.or(Some("not_asked")),
         };
