@@ -1,0 +1,171 @@
+//! The description of a problem.
+
+use std::time::Duration;
+
+/// The longest text of a problem, in bytes. Texts quote labels and files, which can be any size.
+const MAX_TEXT: usize = 600;
+
+/// How much a problem matters. The worst severity sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Clients get failures or wrong answers, or soon will.
+    Critical,
+    /// A configured feature does not work, or has lost its redundancy.
+    Warning,
+    /// One item, such as a label or a line of a file, is ignored. The rest works.
+    Notice,
+    /// Everything works, but something deserves attention. The server still counts as healthy.
+    Info,
+}
+
+/// A named kind of problem. Each component declares its kinds as constants.
+///
+/// The code is a public interface: it appears in the API, the log and the metric, and is listed
+/// in `docs/problems.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Kind {
+    /// How much problems of this kind matter.
+    pub severity: Severity,
+    /// The stable name, in snake case.
+    pub code: &'static str,
+}
+
+/// One problem, identified by its kind and its subject.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// The kind of problem.
+    pub kind: Kind,
+    /// The affected file, upstream, container or zone. Empty if it is the whole server.
+    pub subject: String,
+    /// One sentence that says what is wrong.
+    pub title: String,
+    /// Sentences that give the cause and the consequence.
+    pub detail: String,
+    /// Sentences that say how to fix it.
+    pub remedy: String,
+    /// The directive that is affected, if there is one.
+    pub plugin: Option<&'static str>,
+    /// The zone or name to which the effect is limited, in lower case and without the final dot.
+    pub zone: Option<String>,
+    /// The time after which the problem clears unless it is raised again.
+    pub lifetime: Option<Duration>,
+}
+
+// === impl Severity ===
+
+impl Severity {
+    /// Returns the name used in the API and in the metric.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Notice => "notice",
+            Self::Info => "info",
+        }
+    }
+}
+
+// === impl Kind ===
+
+impl Kind {
+    /// Declares a kind with [`Severity::Critical`].
+    pub const fn critical(code: &'static str) -> Self {
+        Self::new(Severity::Critical, code)
+    }
+
+    /// Declares a kind with [`Severity::Warning`].
+    pub const fn warning(code: &'static str) -> Self {
+        Self::new(Severity::Warning, code)
+    }
+
+    /// Declares a kind with [`Severity::Notice`].
+    pub const fn notice(code: &'static str) -> Self {
+        Self::new(Severity::Notice, code)
+    }
+
+    /// Declares a kind with [`Severity::Info`].
+    pub const fn info(code: &'static str) -> Self {
+        Self::new(Severity::Info, code)
+    }
+
+    const fn new(severity: Severity, code: &'static str) -> Self {
+        Self { severity, code }
+    }
+}
+
+// === impl Problem ===
+
+impl Problem {
+    /// Creates a problem. It needs a [remedy](Self::with_remedy) before it is raised.
+    pub fn new(kind: Kind, subject: impl Into<String>, title: impl Into<String>) -> Self {
+        Self {
+            kind,
+            subject: subject.into(),
+            title: truncated(title.into()),
+            detail: String::new(),
+            remedy: String::new(),
+            plugin: None,
+            zone: None,
+            lifetime: None,
+        }
+    }
+
+    /// Sets the sentences that give the cause and the consequence.
+    #[must_use]
+    pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
+        self.detail = truncated(detail.into());
+        self
+    }
+
+    /// Sets the sentences that say how to fix the problem.
+    #[must_use]
+    pub fn with_remedy(mut self, remedy: impl Into<String>) -> Self {
+        self.remedy = truncated(remedy.into());
+        self
+    }
+
+    /// Sets the affected directive. `explain` shows the problem for queries that reach it.
+    #[must_use]
+    pub fn with_plugin(mut self, plugin: &'static str) -> Self {
+        self.plugin = Some(plugin);
+        self
+    }
+
+    /// Limits the effect to a zone or name. `explain` shows the problem only for names within it.
+    #[must_use]
+    pub fn with_zone(mut self, zone: &impl ToString) -> Self {
+        self.zone = Some(zone.to_string().trim_end_matches('.').to_ascii_lowercase());
+        self
+    }
+
+    /// Makes the problem clear by itself when it has not been raised for `lifetime`.
+    ///
+    /// This is for problems that have no sign of recovery, such as a client that was refused.
+    #[must_use]
+    pub fn with_lifetime(mut self, lifetime: Duration) -> Self {
+        self.lifetime = Some(lifetime);
+        self
+    }
+}
+
+fn truncated(mut text: String) -> String {
+    if text.len() > MAX_TEXT {
+        text.truncate(text.floor_char_boundary(MAX_TEXT));
+        text.push_str("...");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_texts_are_cut_at_a_character_boundary() {
+        let long = format!("a{}", "ü".repeat(MAX_TEXT));
+        let problem = Problem::new(Kind::notice("test"), "", &*long).with_detail(long);
+        assert!(problem.title.ends_with("ü..."));
+        assert!(problem.title.len() <= MAX_TEXT + 3);
+        assert_eq!(problem.detail, problem.title);
+    }
+}

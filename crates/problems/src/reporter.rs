@@ -1,0 +1,175 @@
+//! A component's access to the registry of the process, and the log lines that go with it.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Instant, SystemTime};
+
+use crate::registry::{Now, Owner, Registry};
+use crate::{Active, Kind, Problem, Severity};
+
+static REGISTRY: Mutex<Registry> = Mutex::new(Registry::new());
+
+static NEXT_OWNER: AtomicU64 = AtomicU64::new(0);
+
+/// The handle with which one component raises and clears its problems.
+///
+/// Dropping the reporter withdraws its problems, so a component that a reload removes leaves none
+/// behind. Every method takes a lock: call them when a state changes, not for each query.
+#[derive(Debug)]
+pub struct Reporter {
+    owner: Owner,
+}
+
+/// Returns all problems of the process, by severity and then oldest first.
+pub fn active() -> Vec<Active> {
+    registry().active(|_| true, now())
+}
+
+// === impl Reporter ===
+
+impl Reporter {
+    /// Creates a reporter without problems.
+    pub fn new() -> Self {
+        Self {
+            owner: NEXT_OWNER.fetch_add(1, Ordering::Relaxed),
+        }
+    }
+
+    /// Raises a problem, or updates the one with the same kind and subject.
+    ///
+    /// The problem is logged if it is new, or if its title or remedy has changed.
+    pub fn raise(&self, problem: Problem) {
+        self.raise_with(problem, log_raised);
+    }
+
+    /// Raises a problem as [`raise`](Self::raise) does, but has `log` write the line.
+    ///
+    /// This is for problems whose log line has a documented message and fields. The line should
+    /// end with `problem = problem.kind.code` and `hint = problem.remedy`.
+    pub fn raise_with(&self, problem: Problem, log: impl FnOnce(&Problem)) {
+        debug_assert!(!problem.remedy.is_empty(), "no remedy: {problem:?}");
+        let is_news = registry().raise(self.owner, &problem, now());
+        if is_news {
+            log(&problem);
+        }
+    }
+
+    /// Clears a problem and logs the recovery. Returns whether the problem was raised.
+    pub fn clear(&self, kind: Kind, subject: &str) -> bool {
+        let cleared = registry().clear(self.owner, kind, subject);
+        cleared.inspect(log_cleared).is_some()
+    }
+
+    /// Makes `problems` the only ones of their kind: raises them, and clears all others.
+    pub fn replace(&self, kind: Kind, problems: impl IntoIterator<Item = Problem>) {
+        self.replace_with(kind, problems, log_raised);
+    }
+
+    /// Replaces problems as [`replace`](Self::replace) does, but has `log` write the lines.
+    pub fn replace_with(
+        &self,
+        kind: Kind,
+        problems: impl IntoIterator<Item = Problem>,
+        mut log: impl FnMut(&Problem),
+    ) {
+        let problems: Vec<Problem> = problems.into_iter().collect();
+        let subjects: BTreeSet<&str> = problems.iter().map(|it| &*it.subject).collect();
+        self.retain(kind, |subject| subjects.contains(subject));
+        for problem in problems {
+            debug_assert_eq!(problem.kind, kind);
+            self.raise_with(problem, &mut log);
+        }
+    }
+
+    /// Clears the problems of a kind whose subject `keep` rejects. `keep` runs under the lock of
+    /// the registry, so it must not use a reporter.
+    pub fn retain(&self, kind: Kind, keep: impl Fn(&str) -> bool) {
+        let cleared = registry().retain(self.owner, kind, keep);
+        cleared.iter().for_each(log_cleared);
+    }
+
+    /// Returns the problems that this reporter has raised.
+    pub fn active(&self) -> Vec<Active> {
+        registry().active(|owner| owner == self.owner, now())
+    }
+}
+
+impl Default for Reporter {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Drop for Reporter {
+    fn drop(&mut self) {
+        registry().remove_owner(self.owner);
+    }
+}
+
+fn registry() -> MutexGuard<'static, Registry> {
+    REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+pub(crate) fn now() -> Now {
+    Now {
+        monotonic: Instant::now(),
+        wall: SystemTime::now(),
+    }
+}
+
+fn log_raised(problem: &Problem) {
+    let (plugin, code, hint) = (problem.plugin, problem.kind.code, &*problem.remedy);
+    let subject = Some(&*problem.subject).filter(|subject| !subject.is_empty());
+    let message = format!("{} {}", problem.title, problem.detail);
+    let message = message.trim_end();
+    match problem.kind.severity {
+        Severity::Critical => tracing::error!(plugin, problem = code, subject, hint, "{message}"),
+        Severity::Warning | Severity::Notice => {
+            tracing::warn!(plugin, problem = code, subject, hint, "{message}");
+        }
+        Severity::Info => tracing::info!(plugin, problem = code, subject, hint, "{message}"),
+    }
+}
+
+fn log_cleared(problem: &Problem) {
+    let subject = Some(&*problem.subject).filter(|subject| !subject.is_empty());
+    let (plugin, problem) = (problem.plugin, problem.kind.code);
+    tracing::info!(plugin, problem, subject, "problem cleared");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BROKEN: Kind = Kind::critical("broken");
+
+    fn broken(subject: &str) -> Problem {
+        Problem::new(BROKEN, subject, "It is broken.").with_remedy("Fix it.")
+    }
+
+    fn is_listed(subject: &str) -> bool {
+        active().iter().any(|it| it.problem.subject == subject)
+    }
+
+    #[test]
+    fn dropping_a_reporter_withdraws_its_problems() {
+        let reporter = Reporter::new();
+        reporter.raise(broken("dropped"));
+        assert!(is_listed("dropped"));
+        drop(reporter);
+        assert!(!is_listed("dropped"));
+    }
+
+    #[test]
+    fn replacing_logs_only_new_problems_and_clears_the_rest() {
+        let (reporter, mut logged) = (Reporter::new(), Vec::new());
+        for subjects in [["a", "b"], ["b", "c"]] {
+            let log = |problem: &Problem| logged.push(problem.subject.clone());
+            reporter.replace_with(BROKEN, subjects.map(broken), log);
+        }
+        assert_eq!(logged, ["a", "b", "c"]);
+        assert_eq!(["a", "b", "c"].map(is_listed), [false, true, true]);
+    }
+}
