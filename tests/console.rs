@@ -7,7 +7,7 @@ mod container;
 mod directives;
 mod events;
 mod explain;
-mod house;
+pub(crate) mod house;
 pub(crate) mod lists;
 mod pages;
 pub(crate) mod problems;

@@ -16,6 +16,7 @@ mod gossip;
 mod kubernetes;
 mod observe;
 mod pools;
+mod problems;
 mod publish;
 mod soak;
 mod support;

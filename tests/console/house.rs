@@ -16,7 +16,7 @@ use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
 /// An engine in the background.
-pub(super) struct Engine(pub(super) FakeEngine);
+pub(crate) struct Engine(pub(crate) FakeEngine);
 
 /// A server, and what it knows names from.
 pub(super) struct House {
@@ -84,22 +84,22 @@ const PATIENCE: Duration = Duration::from_secs(40);
 
 impl Engine {
     /// Starts one.
-    pub(super) fn start() -> anyhow::Result<Self> {
+    pub(crate) fn start() -> anyhow::Result<Self> {
         FakeEngine::apart().map(Self)
     }
 
     /// Its address, as in `DOCKER_HOST`.
-    pub(super) fn host(&self) -> String {
+    pub(crate) fn host(&self) -> String {
         self.0.host()
     }
 
     /// Starts a container with a name for the server.
-    pub(super) fn run(&self, container: &str, name: &str) {
+    pub(crate) fn run(&self, container: &str, name: &str) {
         self.run_with(container, &[("joyride.host.name", name)]);
     }
 
     /// Starts a container with labels.
-    pub(super) fn run_with(&self, container: &str, labels: &[(&str, &str)]) {
+    pub(crate) fn run_with(&self, container: &str, labels: &[(&str, &str)]) {
         let mut fake = FakeContainer::new(&Self::id(container), "maintainer", "nobody");
         for (label, value) in labels {
             fake = fake.with(label, value);
@@ -109,18 +109,18 @@ impl Engine {
     }
 
     /// The id of a container.
-    pub(super) fn id(container: &str) -> String {
+    pub(crate) fn id(container: &str) -> String {
         format!("{container:f<64}")
     }
 
     /// Starts a server for its containers, with `lines` from line 10 of the Corefile on, and
     /// with files.
-    pub(super) fn serve(&self, lines: &str, files: &[(&str, &str)]) -> anyhow::Result<Site> {
+    pub(crate) fn serve(&self, lines: &str, files: &[(&str, &str)]) -> anyhow::Result<Site> {
         self.serve_with("fallthrough", lines, files)
     }
 
     /// The same with other properties of `docker-cluster` than `fallthrough`.
-    pub(super) fn serve_with(
+    pub(crate) fn serve_with(
         &self,
         properties: &str,
         lines: &str,
@@ -149,7 +149,7 @@ impl Engine {
     }
 
     /// Has it answer lists of containers late.
-    pub(super) fn hang(&self) {
+    pub(crate) fn hang(&self) {
         self.0.control().delay_lists(Duration::from_secs(5));
     }
 }

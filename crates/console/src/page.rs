@@ -133,7 +133,7 @@ struct RecordsPage<'a> {
 pub fn home_page(status: &Status, home: &Home) -> String {
     let last = home.changes.iter().find(|change| change.came);
     render(&HomePage {
-        frame: Frame::new(&status.host, &status.title, status.problems.is_empty()),
+        frame: Frame::new(&status.host, &status.title, !status.has_faults()),
         headline: Headline::of_status(status),
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
@@ -192,7 +192,8 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
     let is_usual = rtype == "A";
     render(&ExplainPage {
         frame: Frame::new(host, &told.title, true),
-        headline: Headline::new(&told.title, &told.text, told.remedy.as_deref()),
+        headline: Headline::new(&told.title, &told.text, told.remedy.as_deref())
+            .with_problems(&told.problems),
         question: name,
         steps: told.steps.iter().map(StepLine::new).collect(),
         publications: &told.publications,
@@ -288,6 +289,12 @@ mod tests {
                 remedy: None,
             }],
             publications: vec![crate::Fate::Unwanted.told(evil, evil)],
+            problems: vec![crate::Problem {
+                title: evil.to_owned(),
+                text: evil.to_owned(),
+                remedy: evil.to_owned(),
+                ..Default::default()
+            }],
             steps: vec![Step {
                 step: "hosts".to_owned(),
                 result: "answers".to_owned(),

@@ -29,6 +29,9 @@ pub struct Explanation {
     /// What each publisher makes of the name.
     #[serde(default)]
     pub publications: Vec<Publication>,
+    /// The current problems that can affect the answer.
+    #[serde(default)]
+    pub problems: Vec<crate::Problem>,
 }
 
 /// Whether a publisher tells another server of a name, and why not.

@@ -1,13 +1,9 @@
-//! Whether all is well.
-
-mod pools;
-mod problems;
+//! The state of the server as `status` reports it.
 
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::Publishing;
-use crate::ZoneFacts;
+use crate::Problem;
 
 /// Whether all is well, and the figures that go with it. It is flat and has short texts, for
 /// widgets of other pages.
@@ -19,9 +15,9 @@ pub struct Status {
     pub title: String,
     /// The sentences that follow.
     pub text: String,
-    /// What is not as it should be, worst first.
+    /// The current problems, worst first. Only the oldest of each code are listed.
     pub problems: Vec<Problem>,
-    /// How much that is.
+    /// The number of current problems, including those that are not listed.
     pub problem_count: usize,
     /// Version of the server.
     pub version: String,
@@ -71,139 +67,95 @@ pub struct Status {
     pub loaded: Option<String>,
 }
 
-/// Something that is not as it should be.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Problem {
-    /// The alert that tells of it, in lower case.
-    pub code: String,
-    /// `critical` or `warning`.
-    pub severity: String,
-    /// The first sentence.
-    pub title: String,
-    /// The sentences that follow.
-    pub text: String,
-    /// What to do.
-    pub remedy: String,
-    /// Since when, in UTC, if that is known.
-    pub since: Option<String>,
-}
-
-/// What is known of the parts of the server.
+/// The facts from which the headline of a status is made.
 #[derive(Clone, Debug, Default)]
-pub struct Health {
-    /// The host.
-    pub host: String,
-    /// Whether the server is about to stop.
+pub struct Overview {
+    /// Whether the server is shutting down.
     pub is_stopping: bool,
-    /// Whether it still waits for sources.
+    /// Whether the server still waits for sources.
     pub is_starting: bool,
-    /// How many names are known.
+    /// The problems in the registry, worst first.
+    pub problems: Vec<Problem>,
+    /// The number of local names.
     pub names: usize,
-    /// How many files names come from.
+    /// The number of files that supply names.
     pub files: usize,
-    /// How many hosts have names here.
+    /// The number of hosts that supply names.
     pub hosts: usize,
-    /// For how long which engine has been away, in words, and since when.
-    pub docker_away: Option<(String, String)>,
-    /// Whether containers point to this host, and no address of it is known.
-    pub lacks_host_address: bool,
-    /// Members that are away.
-    pub members_away: Vec<Absent>,
-    /// Whether there is a cluster with nobody else in it.
-    pub is_alone: bool,
-    /// The upstreams, and what each does if it does not answer.
-    pub upstreams: Vec<(String, Option<String>)>,
-    /// How many of them have never answered.
+    /// The number of zones.
+    pub zones: usize,
+    /// Whether names are published to other servers.
+    pub is_publishing: bool,
+    /// The number of upstreams.
+    pub upstreams: usize,
+    /// The number of upstreams that have never answered.
     pub unheard_upstreams: usize,
-    /// Whether one of those was asked.
+    /// Whether one of those was queried.
     pub has_asked_in_vain: bool,
-    /// Whether the last change of the configuration is not in effect.
-    pub has_reload_failed: bool,
-    /// Lines of hosts files that are left out, by file.
-    pub bad_lines: Vec<(String, u64)>,
-    /// Routers of Traefik's files that are left out.
-    pub bad_routers: u64,
-    /// Files of Traefik's that cannot be read.
-    pub bad_files: Vec<String>,
-    /// Running containers with labels or variables that cannot be used.
-    pub bad_labels: u64,
-    /// A label that gives a container a name; none without an engine.
+    /// The label that gives a container a name, or `None` without an engine.
     pub label: Option<String>,
-    /// Names of the certificates that have expired.
-    pub expired_certificates: Vec<String>,
-    /// Names that several members have.
-    pub name_clashes: Vec<String>,
-    /// Answers within the last minute.
-    pub answers: u64,
-    /// How many of them were SERVFAIL.
-    pub failures: u64,
-    /// How many of those were so because too many questions waited.
-    pub rejected: u64,
-    /// For how long no upstream has answered, in words, and since when.
-    pub cut_off: Option<(String, String)>,
-    /// Upstreams that have sent questions back lately.
-    pub loops: Vec<String>,
-    /// The zones.
-    pub zones: Vec<ZoneFacts>,
-    /// Secondaries that have not taken NOTIFY lately.
-    pub unnotified: Vec<Unnotified>,
-    /// The publishers, zone by zone.
-    pub publishing: Vec<Publishing>,
-    /// The pools that are not as they should be.
-    pub pools: Vec<crate::PoolItem>,
-    /// Whether the servers that tell the public address do not agree.
-    pub lacks_quorum: bool,
-    /// Why objects of Kubernetes are not followed.
-    pub kubernetes: Vec<crate::KubernetesTrouble>,
-    /// Objects of Kubernetes with a name or a target that cannot be used, and what is wrong.
-    pub bad_objects: Vec<(String, String)>,
-}
-
-/// A member that is away.
-#[derive(Clone, Debug, Default)]
-pub struct Absent {
-    /// Its name.
-    pub name: String,
-    /// How many of its names were withdrawn, how long ago in words, and when; none if that
-    /// is long ago.
-    pub withdrawn: Option<(usize, String, String)>,
-    /// Whether its names are still answered.
-    pub is_held: bool,
-}
-
-/// A secondary that does not take NOTIFY.
-#[derive(Clone, Debug)]
-pub struct Unnotified {
-    /// Its address.
-    pub secondary: String,
-    /// The zone.
-    pub apex: String,
-    /// What it does, as the rest of a sentence.
-    pub reason: String,
 }
 
 /// The headline of a server that waits for its first name.
 pub(crate) const NO_NAMES: &str = "No names yet.";
 
-// === impl Health ===
+// === impl Status ===
 
-impl Health {
-    /// Whether all is well: the state, the headline, what follows, and the problems, worst
-    /// first.
-    pub fn judge(&self) -> Status {
-        let problems = self.problems();
-        let state = match &problems[..] {
+impl Status {
+    /// Returns the problem that the title and the text describe, and the other problems.
+    pub(crate) fn split_headline(&self) -> (Option<&Problem>, &[Problem]) {
+        match self.problems.split_first() {
+            Some((worst, others)) if worst.title == self.title => (Some(worst), others),
+            _ => (None, &self.problems),
+        }
+    }
+
+    /// Returns a sentence about the problems that are not listed, if there are any.
+    pub(crate) fn unlisted(&self) -> Option<String> {
+        let more = self.problem_count.saturating_sub(self.problems.len());
+        (more > 0).then(|| format!("{more} more of the same kinds are in the log."))
+    }
+
+    /// Returns whether something that is configured does not work.
+    pub(crate) fn has_faults(&self) -> bool {
+        self.problems.iter().any(Problem::is_fault)
+    }
+}
+
+// === impl Overview ===
+
+impl Overview {
+    /// Returns a status with the state, the headline and the problems filled in.
+    pub fn into_status(self) -> Status {
+        let faults = self.problems.iter().filter(|it| it.is_fault()).count();
+        let state = match faults {
             _ if self.is_stopping => "stopping",
             _ if self.is_starting => "starting",
-            [] => "healthy",
+            0 => "healthy",
             _ => "degraded",
         };
-        let (title, text) = match problems.first() {
+        let (title, text) = self.headline(faults);
+        Status {
+            state: state.to_owned(),
+            title,
+            text,
+            problem_count: self.problems.len(),
+            problems: Problem::abridged(self.problems),
+            ..Status::default()
+        }
+    }
+
+    fn headline(&self, faults: usize) -> (String, String) {
+        match self.problems.first().filter(|it| it.can_be_headline()) {
             _ if self.is_stopping => ("The server stops.".to_owned(), String::new()),
             Some(worst) => (worst.title.clone(), worst.text.clone()),
             None if self.is_starting => (
                 "The server starts.".to_owned(),
                 "Not all sources have told their names yet.".to_owned(),
+            ),
+            None if faults > 0 => (
+                format!("The server is running, with {}.", count(faults, "notice")),
+                self.summary(),
             ),
             None if self.lacks_names() => (
                 NO_NAMES.to_owned(),
@@ -213,31 +165,19 @@ impl Health {
                 ),
             ),
             None => ("All is well.".to_owned(), self.summary()),
-        };
-        Status {
-            state: state.to_owned(),
-            title,
-            text,
-            problem_count: problems.len(),
-            problems,
-            ..Status::default()
         }
     }
 
     /// Whether there are no names, and the server is not just a forwarder.
     fn lacks_names(&self) -> bool {
         self.names == 0
-            && self.zones.is_empty()
-            && self.publishing.is_empty()
-            && (self.label.is_some() || self.upstreams.is_empty())
+            && self.zones == 0
+            && !self.is_publishing
+            && (self.label.is_some() || self.upstreams == 0)
     }
 
     /// What there is when all is well.
     fn summary(&self) -> String {
-        let count = |count: usize, one: &str| match count {
-            1 => format!("1 {one}"),
-            _ => format!("{count} {one}s"),
-        };
         let places = match (self.hosts, self.files) {
             (0, 0) => String::new(),
             (hosts, 0) => format!(" from {}", count(hosts, "host")),
@@ -249,8 +189,8 @@ impl Health {
             ),
         };
         let upstreams = self.upstream_summary();
-        let (names, zones) = (count(self.names, "name"), count(self.zones.len(), "zone"));
-        match (self.names, self.zones.len()) {
+        let (names, zones) = (count(self.names, "name"), count(self.zones, "zone"));
+        match (self.names, self.zones) {
             (_, 0) => format!("{names}{places}.{upstreams}"),
             (0, _) => format!("{zones}.{upstreams}"),
             _ => format!("{names}{places}, and {zones}.{upstreams}"),
@@ -259,7 +199,7 @@ impl Health {
 
     /// What is known of upstreams of which none fails, behind a space.
     fn upstream_summary(&self) -> String {
-        let (all, unheard) = (self.upstreams.len(), self.unheard_upstreams);
+        let (all, unheard) = (self.upstreams, self.unheard_upstreams);
         let lack = match (self.has_asked_in_vain, unheard) {
             (false, 1) => "was not asked yet",
             (false, _) => "were not asked yet",
@@ -279,25 +219,38 @@ impl Health {
     }
 }
 
+fn count(count: usize, noun: &str) -> String {
+    match count {
+        1 => format!("1 {noun}"),
+        _ => format!("{count} {noun}s"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A server with names and upstreams that answer.
-    fn well() -> Health {
-        Health {
-            host: "nas".to_owned(),
+    /// A server with names, with upstreams that answer, and with a problem of each severity given.
+    fn overview(severities: &[&str]) -> Overview {
+        let problems = severities.iter().map(|severity| Problem {
+            code: (*severity).to_owned(),
+            severity: (*severity).to_owned(),
+            title: format!("A {severity} problem."),
+            ..Problem::default()
+        });
+        Overview {
+            problems: problems.collect(),
             names: 67,
             hosts: 2,
             files: 3,
-            upstreams: vec![("9.9.9.9".to_owned(), None), ("1.1.1.1".to_owned(), None)],
-            ..Health::default()
+            upstreams: 2,
+            ..Overview::default()
         }
     }
 
     #[test]
-    fn all_is_well_until_something_is_not() {
-        let status = well().judge();
+    fn all_is_well_without_problems() {
+        let status = overview(&[]).into_status();
         assert_eq!(
             (&*status.state, &*status.title),
             ("healthy", "All is well.")
@@ -305,8 +258,7 @@ mod tests {
         let text = "67 names from 2 hosts and 3 files. Both upstreams answer.";
         assert_eq!(status.text, text);
         assert_eq!(status.problem_count, 0);
-        let empty = Health::default().judge();
-        assert_eq!(empty.title, "No names yet.");
+        assert_eq!(Overview::default().into_status().title, "No names yet.");
     }
 
     #[test]
@@ -320,90 +272,45 @@ mod tests {
                 "files. 1 upstream answers, and 1 was not asked yet.",
             ),
         ] {
-            let health = Health {
+            let overview = Overview {
                 unheard_upstreams,
                 has_asked_in_vain,
-                ..well()
+                ..overview(&[])
             };
-            let text = health.judge().text;
+            let text = overview.into_status().text;
             assert!(text.ends_with(end), "{text}");
         }
     }
 
     #[test]
-    fn routers_that_are_left_out_are_counted() {
-        for (bad_routers, title) in [
-            (1, "1 router in Traefik's files is left out."),
-            (2, "2 routers in Traefik's files are left out."),
+    fn the_worst_severity_decides_the_state_and_the_headline() {
+        let notices = "The server is running, with 2 notices.";
+        for (severities, state, title) in [
+            (
+                &["critical", "notice"][..],
+                "degraded",
+                "A critical problem.",
+            ),
+            (&["warning", "info"], "degraded", "A warning problem."),
+            (&["notice", "notice", "info"], "degraded", notices),
+            (&["info"], "healthy", "All is well."),
         ] {
-            assert_eq!(
-                Health {
-                    bad_routers,
-                    ..well()
-                }
-                .judge()
-                .title,
-                title
-            );
+            let status = overview(severities).into_status();
+            assert_eq!((&*status.state, &*status.title), (state, title));
+            let (headline, others) = status.split_headline();
+            assert_eq!(headline.is_some(), title.ends_with("problem."));
+            assert_eq!(headline.iter().count() + others.len(), severities.len());
         }
     }
 
     #[test]
-    fn failures_are_a_problem_when_they_are_many_and_a_large_share() {
-        for (answers, failures, title) in [
-            (9, 9, "All is well."),
-            (201, 10, "All is well."),
-            (200, 10, "1 of 20 answers fails."),
-            (19, 10, "Most answers fail."),
-        ] {
-            assert_eq!(
-                Health {
-                    answers,
-                    failures,
-                    ..well()
-                }
-                .judge()
-                .title,
-                title
-            );
-        }
-    }
-
-    #[test]
-    fn the_worst_problem_is_the_headline() {
-        let mut health = well();
-        health.bad_lines = vec![("/etc/hosts.d/hosts".to_owned(), 3)];
-        assert_eq!(
-            health.judge().title,
-            "3 lines of /etc/hosts.d/hosts are left out."
-        );
-        let withdrawn = (18, "5 min".to_owned(), "2026-11-20T13:58:04Z".to_owned());
-        health.members_away = vec![Absent {
-            name: "attic".to_owned(),
-            withdrawn: Some(withdrawn),
-            is_held: true,
-        }];
-        assert_eq!(health.judge().text, "Its names are still answered.");
-        health.members_away[0].is_held = false;
-        let status = health.judge();
-        assert_eq!(status.title, "attic is away.");
-        let text = "Its 18 names were withdrawn 5 min ago. All others are answered.";
-        assert_eq!(status.text, text);
-        health.docker_away = Some(("5 min".to_owned(), "2026-11-20T13:58:04Z".to_owned()));
-        let status = health.judge();
-        assert_eq!(
-            (&*status.state, &*status.title),
-            ("degraded", "Docker is away.")
-        );
-        assert_eq!(status.problem_count, 3);
-        let since = status
-            .problems
-            .first()
-            .and_then(|problem| problem.since.as_deref());
-        assert_eq!(since, Some("2026-11-20T13:58:04Z"));
-        for upstream in &mut health.upstreams {
-            upstream.1 = Some("times out".to_owned());
-        }
-        assert_eq!(health.judge().title, "No upstream answers.");
+    fn many_problems_of_one_code_are_counted_and_do_not_hide_others() {
+        let mut severities = vec!["notice"; 25];
+        severities.push("info");
+        let status = overview(&severities).into_status();
+        assert_eq!((status.problem_count, status.problems.len()), (26, 11));
+        assert_eq!(status.problems[10].code, "info");
+        let unlisted = "15 more of the same kinds are in the log.";
+        assert_eq!(status.unlisted().as_deref(), Some(unlisted));
     }
 }

@@ -19,6 +19,10 @@ pub fn show_explanation(told: &Explanation) -> Vec<String> {
     for near in &told.near {
         lines.push(format!("Close to it: {}", near.text));
     }
+    for problem in &told.problems {
+        let title = format!("Related problem: {}", problem.title);
+        lines.extend(sentences(&title, &problem.text, Some(&problem.remedy)));
+    }
     for publication in &told.publications {
         lines.extend(sentences(
             &publication.text,
@@ -65,15 +69,16 @@ pub fn show_records(list: &List<Row>) -> Vec<String> {
 
 /// The state of the server, line by line.
 pub fn show_status(status: &Status) -> Vec<String> {
-    let first = status.problems.first().map(|problem| &*problem.remedy);
-    let mut lines = sentences(&status.title, &status.text, first);
-    for problem in status.problems.iter().skip(1) {
+    let (worst, others) = status.split_headline();
+    let remedy = worst.map(|problem| &*problem.remedy);
+    let mut lines = sentences(&status.title, &status.text, remedy);
+    for problem in others {
         lines.push(String::new());
-        lines.extend(sentences(
-            &problem.title,
-            &problem.text,
-            Some(&problem.remedy),
-        ));
+        let remedy = Some(&*problem.remedy);
+        lines.extend(sentences(&problem.heading(), &problem.text, remedy));
+    }
+    if let Some(unlisted) = status.unlisted() {
+        lines.extend([String::new(), unlisted]);
     }
     lines.push(String::new());
     let share = |share: Option<f64>, what: &str| share.map(|share| format!("{share:.0} % {what}"));

@@ -4,7 +4,6 @@ mod scope;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, Guard};
@@ -23,16 +22,7 @@ use crate::zones_at_work::{ZoneAtWork, ZonesAtWork};
 
 /// The configuration in effect. Clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct AtWork(Arc<Current>);
-
-/// What the clones share.
-#[derive(Default)]
-struct Current {
-    /// What is at work.
-    layout: ArcSwap<Layout>,
-    /// Whether a later configuration has mistakes.
-    has_failed: AtomicBool,
-}
+pub(crate) struct AtWork(Arc<ArcSwap<Layout>>);
 
 /// What is at work.
 #[derive(Default)]
@@ -85,28 +75,17 @@ impl AtWork {
         // The name of a container is its id, which tells people nothing.
         let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
         let host = address.filter(|_| is_id).unwrap_or(name);
-        self.0.layout.store(Arc::new(Layout {
+        self.0.store(Arc::new(Layout {
             blocks,
             sources,
             loaded: Some(now()),
             host,
         }));
-        self.set_failed(false);
-    }
-
-    /// Notes whether there is a later configuration, which has mistakes.
-    pub(crate) fn set_failed(&self, has_failed: bool) {
-        self.0.has_failed.store(has_failed, Ordering::Relaxed);
-    }
-
-    /// Whether there is.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.0.has_failed.load(Ordering::Relaxed)
     }
 
     /// What is at work.
     pub(crate) fn load(&self) -> Guard<Arc<Layout>> {
-        self.0.layout.load()
+        self.0.load()
     }
 }
 

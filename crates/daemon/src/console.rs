@@ -18,6 +18,7 @@ mod owner;
 mod pages;
 mod parameters;
 mod pools;
+mod problems;
 mod publish;
 mod records;
 mod routes;

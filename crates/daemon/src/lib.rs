@@ -19,6 +19,7 @@ mod console;
 mod convert;
 mod dnssec;
 mod dnstap;
+mod failures;
 mod flush;
 mod generation;
 mod hooks;

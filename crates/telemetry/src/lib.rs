@@ -7,8 +7,8 @@
 //!
 //! Nothing here may hold up a query: log lines are queued in bounded memory and
 //! dropped when the reader stalls, and the HTTP endpoints live on a thread of
-//! their own. This crate decides nothing about DNS and knows no other crate of
-//! the workspace.
+//! their own. This crate decides nothing about DNS and uses no other crate of
+//! the workspace except the problem registry.
 
 #![forbid(unsafe_code)]
 

@@ -6,6 +6,7 @@
 //! so that existing dashboards keep working, and begin with `portolan_`
 //! otherwise.
 
+mod problems;
 mod process;
 mod reading;
 
@@ -13,6 +14,7 @@ use prometheus::{IntCounter, IntGauge, Opts, TextEncoder};
 
 use crate::log::DroppedLines;
 
+use self::problems::Problems;
 use self::process::Process;
 
 pub use prometheus;
@@ -61,6 +63,7 @@ impl Metrics {
     pub fn new(build: &BuildInfo, dropped: DroppedLines) -> prometheus::Result<Self> {
         let registry = Registry::new();
         registry.register(Box::new(Process::new()?))?;
+        registry.register(Box::new(Problems::new()?))?;
         register_build_info(&registry, build)?;
         let panics = IntCounter::new("coredns_panics_total", "Number of panics.")?;
         registry.register(Box::new(panics.clone()))?;

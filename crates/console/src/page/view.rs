@@ -2,6 +2,7 @@
 
 use portolan_text::percent_encoded;
 
+use crate::Problem;
 use crate::Row;
 use crate::Status;
 use crate::Step;
@@ -124,17 +125,21 @@ impl Headline {
 
     /// The state of the server: the worst problem, then the others.
     pub(super) fn of_status(status: &Status) -> Self {
-        let worst = status
-            .problems
-            .first()
-            .map(|problem| problem.remedy.as_str());
-        let mut headline = Self::new(&status.title, &status.text, worst);
-        let others = status.problems.iter().skip(1);
-        headline.todo.extend(others.map(|problem| {
-            let rest = format!("{} {}", problem.text, problem.remedy);
-            (problem.title.clone(), rest.trim().to_owned())
-        }));
+        let (worst, others) = status.split_headline();
+        let remedy = worst.map(|problem| problem.remedy.as_str());
+        let mut headline = Self::new(&status.title, &status.text, remedy).with_problems(others);
+        let unlisted = status.unlisted().map(|text| (String::new(), text));
+        headline.todo.extend(unlisted);
         headline
+    }
+
+    /// Adds a paragraph for each problem.
+    pub(super) fn with_problems(mut self, problems: &[Problem]) -> Self {
+        self.todo.extend(problems.iter().map(|problem| {
+            let rest = format!("{} {}", problem.text, problem.remedy);
+            (problem.heading(), rest.trim().to_owned())
+        }));
+        self
     }
 }
 

@@ -9,7 +9,7 @@ use portolan_telemetry::admin::Request;
 
 use super::facts::Gathered;
 use super::parameters::{Asked, Fault};
-use super::{Console, parameters, steps};
+use super::{Console, parameters, problems, steps};
 
 /// Who asks over the socket of this host.
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -51,6 +51,7 @@ impl Console {
             let (owner, ttl) = (record.owner, record.ttl);
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
+        let steps = steps::steps(&gathered, &trace);
         let told = Explanation {
             question: Question {
                 name: name.to_string(),
@@ -67,7 +68,8 @@ impl Console {
             remedy: found.remedy,
             near,
             publications: self.0.publishers.explain(name, &gathered.unwanted),
-            steps: steps::steps(&gathered, &trace),
+            problems: problems::affecting(&trace.asked, &steps),
+            steps,
         };
         let told = super::pools::explain(told, &gathered, &trace);
         Ok(match self.signature(&trace, &inquiry) {

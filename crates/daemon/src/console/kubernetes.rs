@@ -58,7 +58,7 @@ pub(super) fn replaces_docker(layout: &Layout) -> bool {
 }
 
 /// What keeps clusters from being followed, each once.
-pub(super) fn troubles(layout: &Layout) -> Vec<KubernetesTrouble> {
+fn troubles(layout: &Layout) -> Vec<KubernetesTrouble> {
     let mut all: Vec<KubernetesTrouble> = Vec::new();
     for trouble in handles(layout).flat_map(|it| troubles_of(it)) {
         if !all
@@ -68,14 +68,6 @@ pub(super) fn troubles(layout: &Layout) -> Vec<KubernetesTrouble> {
             all.push(trouble);
         }
     }
-    all
-}
-
-/// The objects with a bad name or target, each once, and what is wrong.
-pub(super) fn mistakes(layout: &Layout) -> Vec<(String, String)> {
-    let mut all: Vec<_> = handles(layout).flat_map(|it| it.mistakes()).collect();
-    all.sort_unstable();
-    all.dedup_by(|later, first| later.0 == first.0);
     all
 }
 

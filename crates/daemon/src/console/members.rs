@@ -3,11 +3,11 @@
 use std::time::SystemTime;
 
 use portolan_cluster::Member;
-use portolan_console::{Absent, List, age};
+use portolan_console::List;
 use portolan_table::{MAX_TURNOVER, Source};
 
 use super::parameters::Fault;
-use super::{Console, Shared, is_host, parameters, since, stamp};
+use super::{Console, Shared, is_host, parameters};
 use crate::turnover::Dated;
 
 // === impl Console ===
@@ -19,22 +19,6 @@ impl Console {
         let members = self.0.clusters.members();
         let list = List::part(members, &part, |member| member.id.clone());
         list.ok_or_else(parameters::gone)
-    }
-
-    /// Those of the members that are away.
-    pub(super) fn absent(&self, members: &[Member]) -> Vec<Absent> {
-        let away = members
-            .iter()
-            .filter(|it| matches!(&*it.state, "failed" | "silent"));
-        let away = away.map(|member| {
-            let withdrawn = self.withdrawn(&member.id);
-            Absent {
-                name: member.name.clone(),
-                withdrawn: withdrawn.map(|(names, at)| (names, age(since(at)), stamp(at))),
-                is_held: member.served,
-            }
-        });
-        away.collect()
     }
 
     /// How many names of a member went last, and when, if that is not long ago. Names of
@@ -55,21 +39,6 @@ impl Console {
         let gone: Vec<Dated> = changes.take_while(|dated| !dated.change.came).collect();
         Some((gone.len(), gone.first()?.time))
     }
-}
-
-/// The names that several living members have. A member and its successor after a restart
-/// have the same address, and count as one.
-pub(super) fn clashes(members: &[Member]) -> Vec<String> {
-    let alive = members
-        .iter()
-        .filter(|it| matches!(&*it.state, "self" | "alive"));
-    let mut hosts: Vec<_> = alive.map(|it| (&it.name, &it.address)).collect();
-    hosts.sort_unstable();
-    hosts.dedup();
-    let namesakes = hosts.chunk_by(|left, right| left.0 == right.0);
-    namesakes
-        .filter_map(|hosts| Some(hosts.get(1)?.0.clone()))
-        .collect()
 }
 
 /// Whether a source is of a member that is away.

@@ -28,11 +28,6 @@ impl Console {
         })
     }
 
-    /// The pools that are not as they should be.
-    pub(super) fn degraded_pools(&self) -> Vec<PoolItem> {
-        self.pool_items().filter(PoolItem::is_degraded).collect()
-    }
-
     /// All pools, then the containers whose checks fail.
     fn pool_items(&self) -> impl Iterator<Item = PoolItem> {
         let failing = failing_checks(&self.0.at_work.load());

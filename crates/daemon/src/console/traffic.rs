@@ -1,19 +1,17 @@
 //! What became of questions within the last ten minutes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use portolan_console::{Health, POINTS, Sample, Status, age};
+use portolan_console::{POINTS, Sample, Status};
+use portolan_problems::Reporter;
 use portolan_server::{Families, Totals};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use super::upstreams::upstreams;
-use super::{since, stamp};
-use crate::at_work::AtWork;
+use crate::failures;
 use crate::parts::Parts;
-use crate::turnover::now;
 
 /// How often it is looked at: as often as the chart of ten minutes has points.
 const EVERY: Duration = Duration::from_millis(5_357);
@@ -24,9 +22,6 @@ pub(super) const SPAN: Duration = Duration::from_secs(600);
 /// Over how many looks shares are taken: a minute.
 const MINUTE: usize = 11;
 
-/// How long a forwarding loop is a problem after it was last seen.
-const LOOP_MEMORY: Duration = Duration::from_secs(60);
-
 /// What became of questions. Clones are the same.
 #[derive(Clone)]
 pub(crate) struct Traffic {
@@ -36,21 +31,6 @@ pub(crate) struct Traffic {
     unexported: Families,
     /// What was counted at the last looks, oldest first.
     looks: Arc<Mutex<VecDeque<(Instant, Totals)>>>,
-    /// What upstreams count.
-    forwarded: portolan_forward::Families,
-    /// The configuration in effect, which has the upstreams.
-    at_work: AtWork,
-    /// What was seen to be wrong with them.
-    troubles: Arc<Mutex<Troubles>>,
-}
-
-/// What was seen to be wrong with upstreams, and when.
-#[derive(Clone, Default)]
-struct Troubles {
-    /// Since when none has answered.
-    cut_off: Option<SystemTime>,
-    /// How many questions each has sent back, and when that number was first seen.
-    loops: BTreeMap<String, (f64, Instant)>,
 }
 
 // === impl Traffic ===
@@ -62,14 +42,12 @@ impl Traffic {
             exported: parts.server_families.clone(),
             unexported: parts.unexported_families.clone(),
             looks: Arc::default(),
-            forwarded: parts.forward_families.clone(),
-            at_work: parts.at_work.clone(),
-            troubles: Arc::default(),
         }
     }
 
     /// Looks at it until `stop`.
     pub(crate) async fn follow(self, stop: CancellationToken) {
+        let reporter = Reporter::new();
         let mut ticks = tokio::time::interval(EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -77,7 +55,8 @@ impl Traffic {
                 () = stop.cancelled() => return,
                 _ = ticks.tick() => {}
             }
-            self.troubles();
+            let (minute, _) = self.last_minute();
+            failures::report(&reporter, &minute);
             let look = (Instant::now(), self.totals());
             let mut looks = self.lock();
             looks.push_back(look);
@@ -122,38 +101,6 @@ impl Traffic {
             Some((then, before)) => (totals.since(before), then.elapsed()),
             None => Default::default(),
         }
-    }
-
-    /// What is wrong with answers and upstreams, given the totals of the last minute.
-    pub(super) fn health(&self, minute: &Totals) -> Health {
-        let Troubles { cut_off, mut loops } = self.troubles();
-        loops.retain(|_, (_, seen)| seen.elapsed() < LOOP_MEMORY);
-        Health {
-            answers: minute.all(),
-            failures: minute.failed,
-            rejected: minute.rejected,
-            cut_off: cut_off.map(|time| (age(since(time)), stamp(time))),
-            loops: loops.into_keys().collect(),
-            ..Health::default()
-        }
-    }
-
-    /// Looks at the upstreams, and notes what is new.
-    fn troubles(&self) -> Troubles {
-        let upstreams = upstreams(&self.at_work.load());
-        let is_cut_off = !upstreams.is_empty() && upstreams.iter().all(|(it, _)| it.fails());
-        let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
-        troubles.cut_off = is_cut_off.then(|| troubles.cut_off.unwrap_or_else(now));
-        for (to, count) in self.forwarded.loops() {
-            if troubles
-                .loops
-                .get(&to)
-                .is_none_or(|(known, _)| *known < count)
-            {
-                troubles.loops.insert(to, (count, Instant::now()));
-            }
-        }
-        troubles.clone()
     }
 
     /// Adds what became of questions within a time span to a status.

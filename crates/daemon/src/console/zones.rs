@@ -1,10 +1,9 @@
 //! The zones that are served, and what they make of a name.
 
-use portolan_console::{SourceItem, Told, Unnotified, ZoneFacts, ZoneState};
+use portolan_console::{SourceItem, Told, ZoneFacts, ZoneState};
 use portolan_proto::{Name, Rtype};
 use portolan_server::{Trace, Word};
 use portolan_zone::Absence;
-use tokio::time::Instant;
 
 use super::plain;
 use crate::at_work::{BlockAtWork, Layout};
@@ -23,22 +22,6 @@ pub(super) fn all(layout: &Layout) -> Vec<ZoneFacts> {
         );
     }
     all
-}
-
-/// The secondaries that have not taken NOTIFY lately, each with its first such zone.
-pub(super) fn unnotified(layout: &Layout) -> Vec<Unnotified> {
-    let now = Instant::now();
-    let blocks = layout.blocks.iter();
-    let failures = blocks.flat_map(|block| block.zones.notify_failures.recent(now));
-    let mut failures: Vec<_> = failures.collect();
-    failures.sort_by_key(|failure| failure.server);
-    failures.dedup_by_key(|failure| failure.server);
-    let told = failures.iter().map(|failure| Unnotified {
-        secondary: failure.server.to_string(),
-        apex: plain(&failure.apex),
-        reason: failure.reason(),
-    });
-    told.collect()
 }
 
 /// The zones as sources of names. This goes through all their records.

@@ -35,7 +35,6 @@ impl Supervisor {
         match self.load().await {
             Ok(loaded) if loaded.config.digest == self.digests.current => {
                 self.digests.failed = None;
-                self.parts.at_work.set_failed(false);
             }
             Ok(loaded) if Some(&loaded.config.digest) == self.digests.failed.as_ref() => {}
             Ok(loaded) => {
@@ -87,7 +86,6 @@ impl Supervisor {
     fn failed(&mut self, what: &str, which: String, error: &anyhow::Error) {
         self.counters.failed();
         self.digests.failed = Some(which);
-        self.parts.at_work.set_failed(true);
         tracing::error!("{what}: {error:#}");
     }
 }

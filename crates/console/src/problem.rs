@@ -1,0 +1,61 @@
+//! A problem as the API, the command line and the pages show it.
+
+use std::collections::BTreeMap;
+
+use portolan_problems::Severity;
+use serde::{Deserialize, Serialize};
+
+/// The most problems with one code that are listed.
+const MAX_PER_CODE: usize = 10;
+
+/// An entry of the problem registry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// The stable name of its kind.
+    pub code: String,
+    /// `critical`, `warning`, `notice` or `info`.
+    pub severity: String,
+    /// The affected file, upstream, container or zone. Empty if it is the whole server.
+    #[serde(default)]
+    pub subject: String,
+    /// One sentence that says what is wrong.
+    pub title: String,
+    /// The cause and the consequence.
+    pub text: String,
+    /// How to fix it.
+    pub remedy: String,
+    /// When it was raised, in UTC. Older servers may not say.
+    pub since: Option<String>,
+}
+
+// === impl Problem ===
+
+impl Problem {
+    /// Keeps the first few problems of each code, so that one kind cannot bury the others.
+    pub fn abridged(mut problems: Vec<Self>) -> Vec<Self> {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        problems.retain(|problem| {
+            let count = counts.entry(problem.code.clone()).or_default();
+            *count += 1;
+            *count <= MAX_PER_CODE
+        });
+        problems
+    }
+
+    /// Returns whether something that is configured does not work.
+    pub(crate) fn is_fault(&self) -> bool {
+        self.severity != Severity::Info.as_str()
+    }
+
+    pub(crate) fn can_be_headline(&self) -> bool {
+        self.is_fault() && self.severity != Severity::Notice.as_str()
+    }
+
+    /// Returns the title, after the severity if the problem is a minor one.
+    pub(crate) fn heading(&self) -> String {
+        match self.can_be_headline() {
+            true => self.title.clone(),
+            false => format!("{}: {}", crate::phrase::capital(&self.severity), self.title),
+        }
+    }
+}

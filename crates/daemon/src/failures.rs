@@ -1,0 +1,65 @@
+//! Raises problems when clients get many failed answers, whatever the cause.
+
+use portolan_problems::{Kind, Problem, Reporter};
+use portolan_server::Totals;
+
+const FAILURES: Kind = Kind::critical("failures");
+const OVERLOADED: Kind = Kind::critical("overloaded");
+
+/// Failures are a problem once one in this many answers fails, as for the alert.
+const ONE_IN: u64 = 20;
+
+/// One broken name on a quiet network causes nearly this many failures in a minute.
+const MIN_FAILURES: u64 = 10;
+
+/// Raises or clears the problems, given the totals of the last minute.
+pub(crate) fn report(reporter: &Reporter, minute: &Totals) {
+    reporter.replace(FAILURES, failures(minute.all(), minute.failed));
+    reporter.replace(OVERLOADED, overloaded(minute.rejected));
+}
+
+fn failures(answers: u64, failed: u64) -> Option<Problem> {
+    (failed >= MIN_FAILURES && failed * ONE_IN >= answers).then(|| {
+        Problem::new(FAILURES, "", "Many queries fail.")
+            .with_detail(format!(
+                "{failed} of {answers} answers in the last minute were SERVFAIL."
+            ))
+            .with_remedy(
+                "Fix any other problem first. Then add errors to the server block to log the \
+                 failing names, and run portolan explain for one of them.",
+            )
+    })
+}
+
+fn overloaded(rejected: u64) -> Option<Problem> {
+    (rejected > 0).then(|| {
+        Problem::new(
+            OVERLOADED,
+            "",
+            "Too many queries are waiting for upstreams.",
+        )
+        .with_detail(format!(
+            "{rejected} were answered with SERVFAIL in the last minute."
+        ))
+        .with_remedy("Run portolan top to see which upstream is slow and what is queried.")
+        .with_plugin("forward")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_are_a_problem_when_they_are_many_and_a_large_share() {
+        for (answers, failed, is_problem) in [
+            (9, 9, false),
+            (201, 10, false),
+            (200, 10, true),
+            (19, 10, true),
+        ] {
+            let problem = failures(answers, failed);
+            assert_eq!(problem.is_some(), is_problem, "{failed} of {answers}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Each problem is staged, seen in `status`, and seen to clear again.
+
+mod cluster;
+mod docker;
+mod files;
+mod forward;
+mod kubernetes;
+mod listeners;
+mod pools;
+mod process;
+mod publish;
+mod zones;
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{clock, pause};
+use serde_json::Value;
+
+use crate::cli::site::Site;
+use crate::console::lists::told;
+
+/// The longest wait for a problem to appear or to clear. Some clear after a quiet minute.
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Waits for a problem with this code that mentions `text`, and returns it.
+///
+/// The text can be in the subject, the title, the detail or the remedy. The site needs `health`.
+pub(crate) fn await_raised(site: &Site, code: &str, text: &str) -> anyhow::Result<Value> {
+    let mentions = |problem: &&Value| {
+        let fields = ["subject", "title", "text", "remedy"].map(|field| problem[field].as_str());
+        fields.into_iter().flatten().any(|it| it.contains(text))
+    };
+    let (status, problem) = poll(site, |status| {
+        let problem = with_code(status, code).find(mentions)?;
+        Some((status.clone(), problem.clone()))
+    })
+    .with_context(|| format!("no problem {code} that mentions {text:?}"))?;
+    if problem["severity"] != "info" {
+        ensure!(status["state"] != "healthy", "{status:#}");
+        ensure!(status["title"] != "All is well.", "{status:#}");
+    }
+    Ok(problem)
+}
+
+/// Waits until no problem has this code.
+pub(crate) fn await_cleared(site: &Site, code: &str) -> anyhow::Result<()> {
+    let is_clear = |status: &Value| with_code(status, code).next().is_none().then_some(());
+    poll(site, is_clear).with_context(|| format!("the problem {code} does not clear"))
+}
+
+fn with_code<'s>(status: &'s Value, code: &'s str) -> impl Iterator<Item = &'s Value> {
+    let problems = status["problems"].as_array().into_iter().flatten();
+    problems.filter(move |problem| problem["code"] == code)
+}
+
+fn poll<T>(site: &Site, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<T> {
+    let deadline = clock() + TIMEOUT;
+    loop {
+        let status = told(site, "status");
+        if let Some(found) = status.as_ref().ok().and_then(&find) {
+            return Ok(found);
+        }
+        if clock() > deadline {
+            anyhow::bail!("last status: {:#}\nlog:\n{}", status?, site.output());
+        }
+        pause(Duration::from_millis(100));
+    }
+}
