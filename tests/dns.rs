@@ -37,6 +37,7 @@ mod traefik;
 pub(crate) mod transfers;
 mod transparency;
 mod truncation;
+mod ttl_limit;
 mod unbound;
 mod unknown;
 pub(crate) mod upstream;

@@ -5,6 +5,7 @@ mod absence;
 mod address;
 mod brief;
 mod churn;
+mod comeback;
 pub(crate) mod dockerd;
 pub(crate) mod engine;
 mod engines;

@@ -147,7 +147,7 @@ fn members_with_one_name_are_a_problem() -> anyhow::Result<()> {
 }
 
 /// The properties of a member of a cluster on loopback.
-pub(super) fn member(name: &str, port: u16, seed: u16) -> String {
+pub(crate) fn member(name: &str, port: u16, seed: u16) -> String {
     format!(
         "cluster_enabled true\ncluster_bind_addr 127.0.0.1\ncluster_port {port}\n\
          cluster_seeds 127.0.0.1:{seed}\nnode_name {name}"

@@ -77,6 +77,7 @@ mod testing;
 mod trace;
 mod transfer;
 mod tsig;
+mod ttl_limit;
 mod udp;
 mod view;
 mod whoami;

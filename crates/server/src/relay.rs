@@ -32,17 +32,18 @@ pub(crate) fn write(
 }
 
 /// Writes what the cache has, as [`write()`] does, without a copy of its own.
-/// Gives the code of the response.
+/// No TTL exceeds `max_ttl`. Gives the code of the response.
 pub(crate) fn write_kept(
     out: &mut Vec<u8>,
     query: &Query<'_>,
     frame: &Frame<'_>,
     kept: &Kept,
+    max_ttl: u32,
 ) -> Rcode {
     let message = kept.message();
     let frame = kept.ede().map_or(*frame, |ede| frame.with_ede(ede, ""));
     let head = head(query, message);
-    let (limit, message) = (frame.limit, (message, |ttl| kept.ttl(ttl)));
+    let (limit, message) = (frame.limit, (message, |ttl| kept.ttl(ttl).min(max_ttl)));
     ResponseWriter::relay_kept(out, query, head, message, limit, &frame.edns());
     head.rcode
 }

@@ -14,6 +14,7 @@ use portolan_forward::Transport as UpstreamTransport;
 use portolan_proto::Class;
 use portolan_proto::Ede;
 use portolan_proto::Flags;
+use portolan_proto::Message;
 use portolan_proto::Name;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
@@ -45,6 +46,7 @@ use crate::received::Received;
 use crate::received::Shared;
 use crate::received::frame;
 use crate::relay;
+use crate::ttl_limit::ttl_limit;
 use crate::writer;
 use crate::writer::Frame;
 use crate::writer::Negative;
@@ -494,10 +496,19 @@ impl<'a> Stages<'a> {
         let Some(known) = resolver.known(question, self.received.now) else {
             return Err(self.pending("forward", Vec::new(), None));
         };
+        let asked = (&query.qname, query.qtype);
+        let limit =
+            |message: &Message| ttl_limit(self.block.local(), self.snapshot, asked, message);
         let rcode = match known {
-            Known::Kept(kept) => relay::write_kept(out, query, &self.frame, &kept),
+            Known::Kept(kept) => {
+                relay::write_kept(out, query, &self.frame, &kept, limit(kept.message()))
+            }
             made @ Known::Made(_) => {
-                let Answer { message, ede, .. } = made.into_answer();
+                let Answer {
+                    mut message, ede, ..
+                } = made.into_answer();
+                let max_ttl = limit(&message);
+                message.map_ttls(|ttl| ttl.min(max_ttl));
                 relay::write(out, query, &self.frame, &message, ede)
             }
         };

@@ -250,7 +250,7 @@ impl Trace {
             match pending.lead_on(shared, &result, &mut out) {
                 Some(Some(next)) => return self.waits(next, copies, shared),
                 Some(None) => {}
-                None => pending.respond(result, now(), None, &mut out),
+                None => pending.respond(shared, result, now(), None, &mut out),
             }
             self.ending = ending(out);
             return;

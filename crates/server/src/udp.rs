@@ -303,7 +303,9 @@ impl Worker {
                 Arrival::Answer { answer, at } => {
                     response.clear();
                     let tallies = Some(&mut *tallies);
-                    forwarded.pending.respond(Ok(answer), at, tallies, response);
+                    forwarded
+                        .pending
+                        .respond(&self.shared, Ok(answer), at, tallies, response);
                     outbox.push(response, forwarded.peer, forwarded.local);
                     if outbox.is_full() {
                         self.flush(outbox);

@@ -134,7 +134,8 @@ impl Builder {
                 self.draft.shard(number).served() != self.current.shard(number).served()
             });
         if is_changed {
-            self.current = Arc::new(self.current.next(&self.draft, layers));
+            let histories = self.layers.values().map(|it| Arc::clone(&it.history));
+            self.current = Arc::new(self.current.next(&self.draft, layers, histories.collect()));
             self.retired
                 .push(self.table.swap(Arc::clone(&self.current)));
         }

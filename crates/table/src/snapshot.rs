@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 
+use crate::History;
 use crate::LayerId;
 use crate::WildcardDepth;
 use crate::shard::Run;
@@ -28,6 +29,8 @@ pub struct Snapshot {
     hasher: RandomState,
     /// The layers, by id.
     layers: Box<[LayerView]>,
+    /// The history of each layer, in the same order. Later snapshots go on adding to them.
+    histories: Box<[Arc<History>]>,
     /// The shards.
     groups: [Arc<Group>; GROUPS],
 }
@@ -88,6 +91,7 @@ impl Snapshot {
             serial: 1,
             hasher: RandomState::default(),
             layers: Box::default(),
+            histories: Box::default(),
             groups: std::array::from_fn(|_| Arc::clone(&group)),
         }
     }
@@ -96,6 +100,13 @@ impl Snapshot {
     /// one more with each snapshot, modulo 2^32 (RFC 1982).
     pub fn serial(&self) -> u32 {
         self.serial
+    }
+
+    /// Returns the recent names of a layer.
+    #[inline]
+    pub fn history(&self, layer: LayerId) -> Option<&History> {
+        let index = self.layers.binary_search_by_key(&layer, |view| view.id);
+        self.histories.get(index.ok()?).map(Arc::as_ref)
     }
 
     /// Where a name belongs. The name is in lower-case wire form.
@@ -170,16 +181,23 @@ impl Snapshot {
             serial: self.serial,
             hasher: self.hasher.clone(),
             layers: Box::default(),
+            histories: Box::default(),
             groups: self.groups.clone(),
         }
     }
 
     /// The snapshot that follows this one, with the shards of a draft.
-    pub(crate) fn next(&self, draft: &Self, layers: Box<[LayerView]>) -> Self {
+    pub(crate) fn next(
+        &self,
+        draft: &Self,
+        layers: Box<[LayerView]>,
+        histories: Box<[Arc<History>]>,
+    ) -> Self {
         Self {
             serial: self.serial.wrapping_add(1),
             hasher: self.hasher.clone(),
             layers,
+            histories,
             groups: draft.groups.clone(),
         }
     }

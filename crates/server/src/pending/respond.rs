@@ -9,6 +9,7 @@ use portolan_forward::Asker;
 use portolan_forward::Failure;
 use portolan_forward::Question;
 use portolan_forward::Unfinished;
+use portolan_proto::Message;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
 use tokio::time::sleep;
@@ -27,6 +28,7 @@ use crate::received::Shared;
 use crate::relay;
 use crate::stages;
 use crate::tally::Tallies;
+use crate::ttl_limit::ttl_limit;
 use crate::writer;
 use crate::writer::Frame;
 use crate::writer::UNCUT;
@@ -114,7 +116,7 @@ impl Pending {
             return;
         }
         out.reserve(RESPONSE);
-        self.respond(result, now(), None, out);
+        self.respond(shared, result, now(), None, out);
     }
 
     /// Asks what a finisher wants to know after what upstreams have said, as
@@ -151,6 +153,7 @@ impl Pending {
     /// Writes the response. `at` is when there was all that it says.
     pub(crate) fn respond(
         &self,
+        shared: &Shared,
         result: Result<Answer, Failure>,
         at: Instant,
         tallies: Option<&mut Tallies>,
@@ -161,7 +164,8 @@ impl Pending {
         };
         let frame = self.frame(query);
         match result {
-            Ok(answer) => {
+            Ok(mut answer) => {
+                self.limit_ttls(shared, query, &mut answer.message);
                 let (rcode, upstream) = self.answered(query, &frame, answer, out);
                 self.block.startup().shorten_ttls(out);
                 let done = Done {
@@ -174,6 +178,22 @@ impl Pending {
             }
             Err(failure) => self.failed(query, &frame, &failure, at, out),
         }
+    }
+
+    /// Shortens the TTLs of an upstream's response if its name may soon be local.
+    fn limit_ttls(&self, shared: &Shared, query: &Query<'_>, response: &mut Message) {
+        let layers = self.block.local();
+        if layers.is_empty() || self.late.is_some() {
+            return;
+        }
+        let qname = self.target.as_ref().map_or(query.qname, Into::into);
+        let max_ttl = ttl_limit(
+            layers,
+            &shared.table.load(),
+            (&qname, query.qtype),
+            response,
+        );
+        response.map_ttls(|ttl| ttl.min(max_ttl));
     }
 
     /// Who asks, and where.

@@ -1,10 +1,12 @@
 //! What the builder counts in one layer.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 use portolan_proto::Name;
 
+use crate::History;
 use crate::LayerFigures;
 use crate::LayerId;
 use crate::LayerOptions;
@@ -16,6 +18,8 @@ use crate::wire;
 pub(super) struct Layer {
     /// How its names are read.
     pub(super) options: LayerOptions,
+    /// The recent names, which are shared with the snapshots.
+    pub(super) history: Arc<History>,
     /// Rows of all its sources.
     rows: usize,
     /// Owners.
@@ -38,6 +42,7 @@ impl Layer {
     pub(super) fn new(options: LayerOptions) -> Self {
         Self {
             options,
+            history: Arc::default(),
             rows: 0,
             names: 0,
             reverse_names: 0,
@@ -50,6 +55,7 @@ impl Layer {
     /// Counts a name that becomes an owner; names above it that begin to exist
     /// are added to `stale`.
     pub(super) fn own(&mut self, owner: &Name, stale: &mut Vec<Name>) {
+        self.history.note_added(owner);
         self.names += 1;
         self.reverse_names += usize::from(is_reverse(owner.as_wire()));
         self.wildcards += usize::from(owner.is_wildcard());
@@ -67,6 +73,7 @@ impl Layer {
     /// Counts a name that is no owner any more; names above it that may cease
     /// to exist are added to `stale`.
     pub(super) fn disown(&mut self, owner: &Name, stale: &mut Vec<Name>) {
+        self.history.note_removed(owner);
         self.names -= 1;
         self.reverse_names -= usize::from(is_reverse(owner.as_wire()));
         self.wildcards -= usize::from(owner.is_wildcard());

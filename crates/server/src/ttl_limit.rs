@@ -1,0 +1,40 @@
+//! Limits the TTL of forwarded answers for names that may soon be local.
+//!
+//! The cache of this server keeps the upstream's TTL, because local names are looked up before
+//! it. Only the caches of clients and routers need the limit.
+
+use portolan_proto::{Message, Qname, Rcode, Rtype, Section};
+use portolan_table::{History, Snapshot};
+
+use crate::LocalLayer;
+
+/// Returns the largest TTL with which an upstream's response about `qname` may be passed on.
+///
+/// That is the `negative_ttl` of a layer that recently had the name. A denial is also limited for
+/// the siblings of local names, because people try a name before they start its container.
+#[inline]
+pub(crate) fn ttl_limit(
+    layers: &[LocalLayer],
+    snapshot: &Snapshot,
+    (qname, qtype): (&Qname, Rtype),
+    response: &Message,
+) -> u32 {
+    let name = qname.as_wire();
+    let may_return = |history: &History| {
+        history.was_local(name) || is_denial(response) && history.is_next_to_local(name)
+    };
+    layers
+        .iter()
+        .filter(|layer| snapshot.history(layer.layer).is_some_and(may_return))
+        .filter(|layer| layer.serves(qname, qtype))
+        .map(|layer| layer.negative_ttl)
+        .min()
+        .unwrap_or(u32::MAX)
+}
+
+/// NODATA counts too: with compact denial (RFC 9824) it stands for a name that does not exist.
+#[inline]
+fn is_denial(response: &Message) -> bool {
+    let first = || response.records().next();
+    response.rcode() == Rcode::NXDOMAIN || first().is_none_or(|it| it.section != Section::Answer)
+}

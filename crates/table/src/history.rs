@@ -1,0 +1,187 @@
+//! Remembers the names that a layer has had, so that they can return without delay.
+//!
+//! While a container is stopped, queries for its name are forwarded. A router that caches the
+//! public answer keeps it long after the container is back, unless the TTL is short. The history
+//! tells the server which answers need that short TTL.
+
+use std::hash::BuildHasher as _;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use foldhash::quality::RandomState;
+use portolan_proto::Name;
+
+use crate::wire;
+
+/// The number of removed names that one layer remembers.
+const MAX_NAMES: usize = 32_768;
+
+/// The number of parent domains, and of removed wildcards, that one layer remembers.
+const MAX_DOMAINS: usize = 2_048;
+
+/// The number of fingerprints in a bucket, which fills one cache line.
+const WAYS: usize = 16;
+
+/// The recent names of one layer. All names are in lower-case wire form.
+///
+/// The builder is the only writer, and readers take no lock. A name is added before the snapshot
+/// without it is published, so no query finds it in neither place.
+#[derive(Default)]
+pub struct History {
+    removed: RecentSet<MAX_NAMES>,
+    /// The parents of removed wildcards.
+    removed_wildcards: RecentSet<MAX_DOMAINS>,
+    /// The parents of current and removed names.
+    parents: RecentSet<MAX_DOMAINS>,
+}
+
+/// A set of about `N` names that forgets the oldest. It allocates when the first name is added.
+///
+/// Only 32-bit fingerprints are stored. A false match merely shortens a TTL.
+#[derive(Default)]
+struct RecentSet<const N: usize> {
+    hasher: RandomState,
+    /// Each bucket is ordered newest first. Zero marks a free slot.
+    buckets: OnceLock<Box<[[AtomicU32; WAYS]]>>,
+}
+
+// === impl History ===
+
+impl History {
+    /// Returns whether the layer has recently lost this name, or a wildcard that covered it.
+    #[inline]
+    pub fn was_local(&self, name: &[u8]) -> bool {
+        let wildcards = &self.removed_wildcards;
+        self.removed.contains(name)
+            || !wildcards.is_empty() && wire::ancestors(name).any(|it| wildcards.contains(it))
+    }
+
+    /// Returns whether this name is a sibling or the parent of a current or recent name.
+    #[inline]
+    pub fn is_next_to_local(&self, name: &[u8]) -> bool {
+        wire::parent(name).is_some_and(|parent| self.parents.contains(parent))
+            || self.parents.contains(name)
+    }
+
+    pub(crate) fn note_added(&self, owner: &Name) {
+        if let Some(parent) = wire::parent(owner.as_wire()) {
+            self.parents.insert(parent);
+        }
+    }
+
+    pub(crate) fn note_removed(&self, owner: &Name) {
+        self.note_added(owner);
+        match wire::parent(owner.as_wire()) {
+            Some(parent) if owner.is_wildcard() => self.removed_wildcards.insert(parent),
+            _ => self.removed.insert(owner.as_wire()),
+        }
+    }
+}
+
+// === impl RecentSet ===
+
+impl<const N: usize> RecentSet<N> {
+    #[inline]
+    fn is_empty(&self) -> bool {
+        self.buckets.get().is_none()
+    }
+
+    #[inline]
+    fn contains(&self, name: &[u8]) -> bool {
+        self.buckets.get().is_some_and(|buckets| {
+            let (index, fingerprint) = self.locate(name);
+            let mut slots = buckets[index].iter().map(|it| it.load(Ordering::Acquire));
+            slots.find(|slot| [fingerprint, 0].contains(slot)) == Some(fingerprint)
+        })
+    }
+
+    /// Moves a name to the front of its bucket, and drops the oldest name if the bucket is full.
+    fn insert(&self, name: &[u8]) {
+        let allocate = || (0..N / WAYS).map(|_| Default::default()).collect();
+        let (index, fingerprint) = self.locate(name);
+        let bucket = &self.buckets.get_or_init(allocate)[index];
+        let is_replaceable =
+            |it: &AtomicU32| [fingerprint, 0].contains(&it.load(Ordering::Relaxed));
+        let end = bucket.iter().position(is_replaceable).unwrap_or(WAYS - 1);
+        // Readers scan from the front, so shifting from the back hides no other name from them.
+        for slot in (0..end).rev() {
+            bucket[slot + 1].store(bucket[slot].load(Ordering::Relaxed), Ordering::Release);
+        }
+        bucket[0].store(fingerprint, Ordering::Release);
+    }
+
+    /// Returns the bucket of a name and its fingerprint, which is never zero.
+    #[inline]
+    fn locate(&self, name: &[u8]) -> (usize, u32) {
+        let [a, b, c, d, .., y, z] = self.hasher.hash_one(name).to_be_bytes();
+        let index = usize::from(u16::from_be_bytes([y, z])) % (N / WAYS);
+        (index, u32::from_be_bytes([a, b, c, d]).max(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(text: &str) -> Name {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn a_removed_name_or_wildcard_is_remembered() {
+        let history = History::default();
+        history.note_added(&name("running.example.org"));
+        history.note_removed(&name("app.example.org"));
+        history.note_removed(&name("*.dev.example.org"));
+        for (query, expected) in [
+            ("app.example.org", true),
+            ("a.dev.example.org", true),
+            ("a.b.dev.example.org", true),
+            ("dev.example.org", false),
+            ("running.example.org", false),
+            ("a.app.example.org", false),
+        ] {
+            let was_local = history.was_local(name(query).as_wire());
+            assert_eq!(was_local, expected, "{query}");
+        }
+    }
+
+    #[test]
+    fn only_siblings_and_the_parent_are_next_to_a_name() {
+        let history = History::default();
+        history.note_added(&name("app.example.org"));
+        history.note_added(&name("nas.lan"));
+        for (query, expected) in [
+            ("new.example.org", true),
+            ("example.org", true),
+            ("tv.lan", true),
+            ("other.org", false),
+            ("a.b.example.org", false),
+            ("app.example.net", false),
+        ] {
+            let is_next = history.is_next_to_local(name(query).as_wire());
+            assert_eq!(is_next, expected, "{query}");
+        }
+    }
+
+    #[test]
+    fn old_names_are_forgotten_and_a_name_that_keeps_leaving_is_not() {
+        let history = History::default();
+        let numbered = |number: usize| name(&format!("n{number}.example.org"));
+        let (regular, total) = (name("app.example.org"), 8 * MAX_NAMES);
+        for number in 0..total {
+            history.note_removed(&numbered(number));
+            if number % 1_000 == 0 {
+                history.note_removed(&regular);
+            }
+        }
+        let kept = |numbers: std::ops::Range<usize>| {
+            let is_kept = |number: &usize| history.was_local(numbered(*number).as_wire());
+            numbers.filter(is_kept).count()
+        };
+        assert!(history.was_local(regular.as_wire()));
+        assert_eq!(kept(total - 1_000..total), 1_000);
+        assert!(kept(total - 10_000..total) >= 9_990);
+        assert!(kept(0..10_000) <= 10);
+    }
+}

@@ -1,0 +1,111 @@
+//! Forwarded answers about names that may soon be local have a short TTL.
+
+use anyhow::{Context as _, ensure};
+use hickory_proto::rr::RecordType;
+use portolan_proto::{Rcode, Rtype};
+use portolan_testkit::client::Client;
+use portolan_testkit::process::{free_port, wait_for};
+use portolan_testkit::upstream::Reply;
+
+use super::upstream::Upstream;
+use crate::cli::site::Site;
+use crate::console::house::Engine;
+use crate::console::problems::member;
+
+const PROPERTIES: &str = "negative_ttl 20\nfallthrough";
+
+/// Starts an upstream that has addresses for names with `public` in them, and denies others.
+fn upstream() -> anyhow::Result<Upstream> {
+    Upstream::start(|query| {
+        let reply = Reply::to(query);
+        match (query.qname.to_string().contains("public"), query.qtype) {
+            (true, Rtype::A) => reply.a([203, 0, 113, 5], 1_800).send(),
+            (true, _) => reply.soa(1_800, 1_800).send(),
+            (false, _) => reply.rcode(Rcode::NXDOMAIN).soa(1_800, 1_800).send(),
+        }
+    })
+}
+
+/// Returns the TTL of the last record, which is the upstream's if the query was forwarded.
+fn ttl(client: &Client, name: &str, rtype: RecordType) -> anyhow::Result<u32> {
+    let response = client.query(name, rtype)?;
+    let last = response.answers.iter().chain(&response.authorities).last();
+    Ok(last.with_context(|| format!("{response:?}"))?.ttl)
+}
+
+/// Waits until the TTLs are no longer those of a server that is starting.
+fn await_started(site: &Site) -> anyhow::Result<()> {
+    let is_long = || ttl(&site.ports.client(), "public.example.net", RecordType::A).ok();
+    wait_for(|| is_long().filter(|ttl| *ttl > 100)).context("TTLs stay short")?;
+    Ok(())
+}
+
+#[test]
+fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Result<()> {
+    let (upstream, engine) = (upstream()?, Engine::start()?);
+    engine.run(
+        "web",
+        "public-old.example.org,old.example.org,*.dev.example.org",
+    );
+    let target = ("portolan.target", "public-old.example.org");
+    engine.run_with(
+        "alias",
+        &[("joyride.host.name", "alias.example.org"), target],
+    );
+    let forward = format!("forward . {}", upstream.addr());
+    let sites = [
+        engine.serve_with(PROPERTIES, &forward, &[])?,
+        engine.serve_with(PROPERTIES, &format!("{forward}\ncache 3600"), &[])?,
+        engine.serve_with(PROPERTIES, &format!("{forward}\ncache 3600\nlog"), &[])?,
+    ];
+    for site in &sites {
+        site.ports
+            .await_address("public-old.example.org", [192, 0, 2, 10])?;
+        await_started(site)?;
+    }
+    engine.0.control().stop(&Engine::id("web"));
+    for site in &sites {
+        site.ports
+            .await_address("public-old.example.org", [203, 0, 113, 5])?;
+        let (udp, tcp) = (site.ports.client(), Client::tcp(site.ports.server()));
+        for (name, rtype, is_limited) in [
+            ("old.example.org", RecordType::A, true),
+            ("public-old.example.org", RecordType::A, true),
+            ("PUBLIC-OLD.example.org", RecordType::AAAA, true),
+            ("public.a.dev.example.org", RecordType::A, true),
+            ("alias.example.org", RecordType::A, true),
+            ("new.example.org", RecordType::A, true),
+            ("public.example.org", RecordType::AAAA, true),
+            ("public.example.org", RecordType::A, false),
+            ("new.other.example.org", RecordType::A, false),
+            ("unrelated.org", RecordType::A, false),
+        ] {
+            // With a cache, only the first query is a miss.
+            for client in [&udp, &udp, &tcp] {
+                let ttl = ttl(client, name, rtype)?;
+                let is_right = if is_limited { ttl == 20 } else { ttl > 1_000 };
+                ensure!(is_right, "{name} {rtype} has the TTL {ttl}");
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_name_that_another_member_had_is_limited() -> anyhow::Result<()> {
+    let (upstream, here, there) = (upstream()?, Engine::start()?, Engine::start()?);
+    there.run("web", "public.example.org");
+    let ports = [free_port(), free_port()];
+    let properties = format!("{PROPERTIES}\n{}", member("here", ports[0], ports[1]));
+    let site = here.serve_with(&properties, &format!("forward . {}", upstream.addr()), &[])?;
+    let _other = there.serve_with(&member("there", ports[1], ports[0]), "", &[])?;
+    site.ports
+        .await_address("public.example.org", [192, 0, 2, 10])?;
+    await_started(&site)?;
+    there.0.control().stop(&Engine::id("web"));
+    site.ports
+        .await_address("public.example.org", [203, 0, 113, 5])?;
+    let ttl = ttl(&site.ports.client(), "public.example.org", RecordType::A)?;
+    ensure!(ttl == 20, "{ttl}");
+    Ok(())
+}
