@@ -3,7 +3,7 @@
 
 mod socket;
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
@@ -93,8 +93,7 @@ impl Server {
             }
             Self::Port { address, hint } => {
                 let connected = connect(address);
-                let (stream, socket) =
-                    connected.map_err(|error| Unreachable(format!("{error:#}{hint}")))?;
+                let (stream, socket) = connected.map_err(|error| unreachable(&error, hint))?;
                 stream.set_read_timeout(Some(LONG_PATIENCE))?;
                 stream.set_write_timeout(Some(PATIENCE))?;
                 let socket = socket.to_string();
@@ -119,8 +118,7 @@ pub(crate) fn ask(
         Some(address) => (address.to_owned(), String::new()),
         None => configured(options),
     };
-    let (stream, socket) =
-        connect(&address).map_err(|error| Unreachable(format!("{error:#}{hint}")))?;
+    let (stream, socket) = connect(&address).map_err(|error| unreachable(&error, &hint))?;
     ask_over(stream, socket, method, path)
 }
 
@@ -145,6 +143,23 @@ pub(crate) fn ask_or_socket(
         }
     }
     asked
+}
+
+/// Explains a failed connection. `hint` is empty if the user named the address.
+fn unreachable(error: &anyhow::Error, hint: &str) -> Unreachable {
+    let is_refused = error
+        .downcast_ref::<io::Error>()
+        .is_some_and(|it| it.kind() == io::ErrorKind::ConnectionRefused);
+    let summary = match hint {
+        "" if is_refused => "No server is running at this address.\n",
+        "" => "",
+        _ if socket::is_any() => "",
+        _ => {
+            "No server is running on this host. If it runs in a container, run the command \
+             there: docker exec CONTAINER portolan ...\n"
+        }
+    };
+    Unreachable(format!("{summary}{error:#}{hint}"))
 }
 
 /// The port of the first server block of the configuration.

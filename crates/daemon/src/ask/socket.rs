@@ -26,6 +26,11 @@ pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<
     choose(&names(&list), port)
 }
 
+/// Returns whether any server runs in this network namespace.
+pub(super) fn is_any() -> bool {
+    !names(&fs::read_to_string(LIST).unwrap_or_default()).is_empty()
+}
+
 /// Connects to a socket.
 pub(super) fn connect(name: &str) -> io::Result<UnixStream> {
     UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)
