@@ -28,6 +28,26 @@ tests:
       - {eval_time: 30m, alertname: PortolanDisagreement}
       - {eval_time: 30m, alertname: PortolanReloadFailed}
 
+  # Problems alert by their severity, once they have lasted.
+  - interval: 1m
+    input_series:
+      - {series: 'portolan_problems{job="portolan", instance="a", code="no_upstream", severity="critical"}', values: "1x30"}
+      - {series: 'portolan_problems{job="portolan", instance="a", code="bad_labels", severity="notice"}', values: "2x30"}
+      - {series: 'portolan_problems{job="portolan", instance="a", code="reload_pending", severity="info"}', values: "1x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PortolanCriticalProblem}
+      - {eval_time: 14m, alertname: PortolanProblem}
+      - eval_time: 30m
+        alertname: PortolanCriticalProblem
+        exp_alerts:
+          - exp_labels: {job: portolan, instance: a, code: no_upstream, severity: page}
+            exp_annotations: {summary: "a has the problem no_upstream: portolan status shows the remedy"}
+      - eval_time: 30m
+        alertname: PortolanProblem
+        exp_alerts:
+          - exp_labels: {job: portolan, instance: a, code: bad_labels, severity: ticket}
+            exp_annotations: {summary: "a has the problem bad_labels: portolan status shows the remedy"}
+
   # A host that is not.
   - interval: 1m
     input_series:

@@ -143,10 +143,6 @@ fn what_only_the_system_knows_is_an_error_of_the_start_too() -> anyhow::Result<(
             "plugin/loadbalance: Corefile:2:2: nowhere",
         ),
         (
-            "health 192.0.2.77:@health",
-            "plugin/health: Corefile:2:2: cannot listen on 192.0.2.77",
-        ),
-        (
             "ready nowhere.invalid:1",
             "plugin/ready: Corefile:2:2: address nowhere.invalid:1: ",
         ),

@@ -1,1 +1,348 @@
-//! Problems of process.
+//! Problems of the process itself, and the places where every problem shows.
+
+use std::fs::{self, Permissions};
+use std::net::{TcpListener, UdpSocket};
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::{SocketAddr, UnixListener};
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{Launch, Signal, wait_for};
+
+use super::{await_cleared, await_raised};
+use crate::cli::site::{BINARY, Ended, Ports, Site, finish, run};
+use crate::console::lists::told;
+use crate::dns::upstream::Upstream;
+use crate::observe::http;
+use crate::support::{needs, needs_root};
+
+fn corefile(lines: &str) -> String {
+    format!(
+        ".:@dns {{
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    prometheus 127.0.0.1:@metrics
+    hosts /dev/null {{
+        192.0.2.5 nas.home.arpa
+        fallthrough
+    }}
+    {lines}
+}}
+"
+    )
+}
+
+fn command(site: &Site, words: &[&str]) -> anyhow::Result<Ended> {
+    let at = format!("127.0.0.1:{}", site.ports.health);
+    run(&[words, &["--at", &at]].concat(), &[])
+}
+
+#[test]
+fn a_problem_shows_in_status_explain_the_page_the_metric_and_the_log() -> anyhow::Result<()> {
+    let site = Site::start(&corefile(""))?;
+    site.rewrite(&corefile("errors"))?;
+    let problem = await_raised(&site, "config_changed", "SIGHUP")?;
+    let title = "Corefile has changed since it was loaded.";
+    ensure!(problem["title"] == title && problem["subject"] == "Corefile");
+    ensure!(problem["since"].is_string(), "{problem}");
+
+    let status = command(&site, &["status"])?;
+    status.ensure_code(4)?;
+    ensure!(status.stdout.starts_with(title), "{status:?}");
+    let explained = command(&site, &["explain", "tv.home.arpa"])?;
+    ensure!(explained.stdout.contains(title), "{explained:?}");
+    for path in ["/", "/explain?name=tv.home.arpa"] {
+        let (_, page) = http::get(site.ports.health, path)?;
+        ensure!(page.replace("<wbr>", "").contains(title), "{page}");
+    }
+    let series = r#"portolan_problems{code="config_changed",severity="warning"}"#;
+    ensure!(site.metric(series)? == 1.0);
+    site.await_count("problem=config_changed", 1)?;
+
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "config_changed")?;
+    command(&site, &["status"])?.ensure_code(0)?;
+    ensure!(site.metric("portolan_problems")? == 0.0);
+    site.await_count("problem cleared problem=config_changed", 1)?;
+    ensure!(site.count(title) == 1, "{}", site.output());
+    Ok(())
+}
+
+#[test]
+fn an_edit_of_an_imported_file_is_noticed_and_a_comment_is_not() -> anyhow::Result<()> {
+    let site = Site::start_with(&corefile("import extra"), |it, _| {
+        it.file("extra", "errors\n")
+    })?;
+    let extra = site.process.directory().join("extra");
+    fs::write(&extra, "errors\nnonsense hunter2\n")?;
+    let problem = await_raised(&site, "config_changed", "extra:2")?;
+    ensure!(!problem.to_string().contains("nonsense"), "{problem}");
+    fs::write(&extra, "# Only a comment is new.\nerrors\n")?;
+    await_cleared(&site, "config_changed")
+}
+
+#[test]
+fn a_failed_reload_is_a_problem_until_the_file_is_restored() -> anyhow::Result<()> {
+    let site = Site::start(&corefile(""))?;
+    site.rewrite(&corefile("nonsense"))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_raised(&site, "reload_failed", "Corefile:9")?;
+    ensure!(told(&site, "status")?["problem_count"] == 1);
+    site.rewrite(&corefile(""))?;
+    await_cleared(&site, "reload_failed")
+}
+
+#[test]
+fn an_edit_that_reload_will_apply_leaves_the_server_healthy() -> anyhow::Result<()> {
+    let site = Site::start(&corefile("reload 1h"))?;
+    site.rewrite(&corefile("reload 1h\nerrors"))?;
+    await_raised(&site, "reload_pending", "1h")?;
+    command(&site, &["status"])?.ensure_code(0)?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "reload_pending")
+}
+
+#[test]
+fn warnings_about_the_configuration_are_listed() -> anyhow::Result<()> {
+    let site = Site::start(&corefile("cache 60s"))?;
+    await_raised(&site, "config_warnings", "Corefile:9")?;
+    site.rewrite(&corefile(""))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "config_warnings")
+}
+
+#[test]
+fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow::Result<()> {
+    if !needs_root() {
+        return Ok(());
+    }
+    let directory = tempfile::tempdir()?;
+    let extra = directory.path().join("extra");
+    fs::write(&extra, "errors\n")?;
+    fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
+    let lines = format!("import {}", extra.display());
+    let site = Site::start_with(&corefile(&lines), |it, _| it.args(["--user", "65534"]))?;
+    await_raised(&site, "config_unreadable", "65534")?;
+    command(&site, &["status"])?.ensure_code(0)?;
+    for path in [directory.path(), site.process.directory()] {
+        fs::set_permissions(path, Permissions::from_mode(0o755))?;
+    }
+    await_cleared(&site, "config_unreadable")?;
+    ensure!(site.count("config_changed") == 0, "{}", site.output());
+    Ok(())
+}
+
+#[test]
+fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result<()> {
+    let holder = TcpListener::bind("127.0.0.1:0")?;
+    let address = holder.local_addr()?.to_string();
+    let site = Site::start(&corefile(&format!("ready {address}")))?;
+    let problem = await_raised(
+        &site,
+        "admin_port_unavailable",
+        "Another program has the port",
+    )?;
+    ensure!(problem["subject"] == address, "{problem}");
+    drop(holder);
+    await_cleared(&site, "admin_port_unavailable")
+}
+
+#[test]
+fn a_pid_file_is_written_once_its_directory_exists() -> anyhow::Result<()> {
+    let site = Site::start_with(&corefile(""), |it, _| it.args(["-pidfile", "run/pid"]))?;
+    await_raised(&site, "pid_file_unwritable", "run/pid")?;
+    fs::create_dir(site.process.directory().join("run"))?;
+    await_cleared(&site, "pid_file_unwritable")?;
+    let written = fs::read_to_string(site.process.directory().join("run/pid"))?;
+    ensure!(written.trim() == site.process.pid().to_string());
+    Ok(())
+}
+
+#[test]
+fn the_command_socket_is_opened_once_a_name_is_free() -> anyhow::Result<()> {
+    let holders = Mutex::new(Vec::new());
+    let site = Site::start_with(&corefile(""), |launch, ports| {
+        let suffixes = std::iter::once(String::new()).chain((2..=16).map(|it| format!(".{it}")));
+        *holders.lock().unwrap() = suffixes
+            .map(|suffix| SocketAddr::from_abstract_name(format!("portolan/{}{suffix}", ports.dns)))
+            .map(|name| UnixListener::bind_addr(&name.unwrap()).unwrap())
+            .collect();
+        launch
+    })?;
+    await_raised(&site, "no_command_socket", "--at")?;
+    drop(holders);
+    await_cleared(&site, "no_command_socket")
+}
+
+/// Sends bursts of queries for new names while `work` runs.
+fn under_load<T>(
+    site: &Site,
+    burst: usize,
+    work: impl FnOnce() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let (socket, server) = (UdpSocket::bind("127.0.0.1:0")?, site.ports.server());
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut numbers = 0_u32..;
+            wait_for(|| {
+                for number in numbers.by_ref().take(burst) {
+                    let header = "\0\0\x01\0\0\x01\0\0\0\0\0\0";
+                    let query = format!("{header}\x08{number:08x}\x07example\x03net\0\0\x01\0\x01");
+                    socket.send_to(query.as_bytes(), server).ok()?;
+                }
+                is_done.load(Ordering::Relaxed).then_some(())
+            })
+        });
+        let result = work();
+        is_done.store(true, Ordering::Relaxed);
+        result
+    })
+}
+
+#[test]
+fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Result<()> {
+    let upstream = Upstream::silent()?;
+    let lines = format!("forward . {} {{\nmax_fails 0\n}}", upstream.addr());
+    let site = Site::start(&corefile(&lines))?;
+    under_load(&site, 200, || {
+        await_raised(&site, "overloaded", "portolan top")?;
+        await_raised(&site, "failures", "SERVFAIL")
+    })?;
+    await_cleared(&site, "overloaded")?;
+    await_cleared(&site, "failures")
+}
+
+#[test]
+fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
+    let ports = Ports::choose();
+    // The reader of the log starts when the file `go` exists.
+    let script = r#"mkfifo log; (until [ -e go ]; do sleep 0.1; done; cat) <log >/dev/null &
+        exec "$0" >log"#;
+    let launch = Launch::new("/bin/sh").args(["-c", script, BINARY]);
+    let process = launch
+        .corefile(&ports.fill(&corefile("log\nwhoami")))
+        .start()?;
+    let site = Site { ports, process };
+    under_load(&site, 200, || await_raised(&site, "log_stalled", "lost"))?;
+    fs::write(site.process.directory().join("go"), "")?;
+    await_cleared(&site, "log_stalled")
+}
+
+/// A server in a network namespace of its own, in which even the loopback interface is down.
+struct Isolated(portolan_testkit::process::Process);
+
+impl Isolated {
+    /// Starts the server behind `wrapper`, which begins with options of unshare(1).
+    fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Option<Self>> {
+        if !needs_root() || !needs(&["unshare", "nsenter", "ip", "setpriv"]) {
+            return Ok(None);
+        }
+        let launch = Launch::new("/usr/bin/unshare").args(["--net"]);
+        let launch = launch.args(wrapper.iter().copied()).args([BINARY]);
+        let process = launch.corefile(corefile).start()?;
+        process.wait_for_line("Portolan-")?;
+        Ok(Some(Self(process)))
+    }
+
+    fn run(&self, words: &[&str]) -> anyhow::Result<Ended> {
+        let mut command = Command::new("nsenter");
+        command.args(["--net", "--target", &self.0.pid().to_string()]);
+        command.args(words);
+        finish(command, "")
+    }
+
+    fn await_listed(&self, code: &str, expected: bool) -> anyhow::Result<()> {
+        let field = format!("\"code\":\"{code}\"");
+        wait_for(|| {
+            let status = self
+                .run(&[BINARY, "status", "--json", "--at", "portolan/54"])
+                .ok()?
+                .stdout;
+            (status.contains("\"problems\"") && status.contains(&field) == expected).then_some(())
+        })
+        .with_context(|| format!("{code} listed is not {expected}: {:#?}", self.0.lines()))
+    }
+}
+
+#[test]
+fn endpoints_wait_for_the_network_of_the_host() -> anyhow::Result<()> {
+    let corefile = ".:54 {\nhealth :8080\nready 192.0.2.77:8181\nwhoami\n}\n";
+    // Linux binds to any address until an interface has been up once.
+    let script = r#"ip link set lo up; ip link set lo down; ip address flush lo; exec "$0""#;
+    let Some(server) = Isolated::start(&["/bin/sh", "-c", script], corefile)? else {
+        return Ok(());
+    };
+    let codes = ["health_check_fails", "admin_port_unavailable"];
+    for code in codes {
+        server.await_listed(code, true)?;
+    }
+    server
+        .run(&["ip", "link", "set", "lo", "up"])?
+        .ensure_code(0)?;
+    let address = ["ip", "address", "add", "192.0.2.77/32", "dev", "lo"];
+    server.run(&address)?.ensure_code(0)?;
+    codes
+        .iter()
+        .try_for_each(|it| server.await_listed(it, false))
+}
+
+#[test]
+fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
+    let corefile = ".:54 {
+    docker-cluster {
+        host_ip 192.0.2.10
+        docker_socket unix:///nonexistent
+    }
+}
+";
+    // Another server holds the port.
+    let script = r#"echo '.:8081' | "$0" -conf stdin >other & echo $! >holder
+        until grep -q Portolan- other; do sleep 0.1; done
+        COREDNS_VERSION_PORT=:8081 exec "$0""#;
+    let Some(server) = Isolated::start(&["/bin/sh", "-c", script], corefile)? else {
+        return Ok(());
+    };
+    let holder = fs::read_to_string(server.0.directory().join("holder"))?;
+    let listed = server.await_listed("version_port_taken", true);
+    server
+        .run(&["kill", "-KILL", holder.trim()])?
+        .ensure_code(0)?;
+    listed?;
+    server.0.signal(Signal::SIGHUP)?;
+    server.await_listed("version_port_taken", false)
+}
+
+/// Only a restart with the missing capabilities ends this state.
+#[test]
+fn a_container_that_cannot_change_its_user_says_so() -> anyhow::Result<()> {
+    let wrapper = [
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "setpriv",
+        "--bounding-set=-setuid",
+    ];
+    let Some(server) = Isolated::start(&wrapper, ".:54 {\nwhoami\n}\n")? else {
+        return Ok(());
+    };
+    server.await_listed("running_as_root", true)?;
+    server.run(&[BINARY, "status"])?.ensure_code(0)
+}
+
+#[test]
+fn status_says_so_when_no_server_is_running() -> anyhow::Result<()> {
+    if !needs_root() || !needs(&["unshare"]) {
+        return Ok(());
+    }
+    let mut command = Command::new("unshare");
+    command.args(["--net", BINARY, "status"]);
+    let ended = finish(command, "")?;
+    ended.ensure_code(3)?;
+    let summary = "No server is running on this host.";
+    ensure!(ended.stderr.starts_with(summary), "{ended:?}");
+    Ok(())
+}

@@ -45,13 +45,16 @@ pub(crate) struct Descent {
     keeps_groups: bool,
 }
 
-/// What the ordinary user has to be able to open later.
-#[derive(Debug, Default)]
-pub(crate) struct Belongings {
-    /// Sockets of Docker Engines, whose groups are taken.
-    pub(crate) sockets: Vec<PathBuf>,
-    /// Files that a reload reads.
-    pub(crate) files: Vec<PathBuf>,
+/// The result of an attempt to drop privileges.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    Dropped,
+    /// The process cannot change its user, and the operator did not insist that it does.
+    StillRoot {
+        error: anyhow::Error,
+        /// The intended user and group, as `UID:GID`.
+        user: String,
+    },
 }
 
 // === impl Descent ===
@@ -96,22 +99,19 @@ impl Descent {
     ///
     /// If somebody asked for the change and it is refused, or if it is refused
     /// half-way. Otherwise the process stays root, with a warning.
-    pub(crate) fn descend(&self, belongings: &Belongings) -> anyhow::Result<()> {
+    pub(crate) fn descend(&self, sockets: &[PathBuf]) -> anyhow::Result<Outcome> {
         let Account { uid, gid, .. } = self.account;
-        let groups = match self.take_groups(&belongings.sockets) {
+        let groups = match self.take_groups(sockets) {
             Ok(groups) => groups,
             Err(error) if self.asked => {
                 return Err(error.context(format!("cannot become user {uid}")));
             }
             Err(error) => {
-                tracing::warn!(
-                    "staying root: {error:#} (in a container: cap_add SETUID and SETGID, or user: \
-                     \"{uid}:{gid}\")"
-                );
-                return Ok(());
+                let user = format!("{uid}:{gid}");
+                return Ok(Outcome::StillRoot { error, user });
             }
         };
-        let absent: Vec<&PathBuf> = belongings.paths().filter(|path| !path.exists()).collect();
+        let absent: Vec<&PathBuf> = sockets.iter().filter(|path| !path.exists()).collect();
         let held = capabilities(None).context("cannot read capabilities")?;
         let kept = held.permitted & CapabilitySet::NET_BIND_SERVICE;
         set_keep_capabilities(true).context("cannot keep capabilities")?;
@@ -125,8 +125,8 @@ impl Descent {
         };
         set_capabilities(None, sets).context("cannot let go of capabilities")?;
         tracing::info!(%uid, %gid, ?groups, "no longer root");
-        self.look_ahead(belongings, &absent);
-        Ok(())
+        self.look_ahead(sockets, &absent);
+        Ok(Outcome::Dropped)
     }
 
     /// Takes the supplementary groups: those of the account, those that a
@@ -156,9 +156,9 @@ impl Descent {
 
     /// Warns about what the ordinary user will not be able to open. What was
     /// `absent` has been found out as root, who may look everywhere.
-    fn look_ahead(&self, belongings: &Belongings, absent: &[&PathBuf]) {
+    fn look_ahead(&self, sockets: &[PathBuf], absent: &[&PathBuf]) {
         let Account { uid, .. } = self.account;
-        for path in &belongings.sockets {
+        for path in sockets {
             if absent.contains(&path) {
                 tracing::warn!(
                     path = %path.display(),
@@ -172,23 +172,6 @@ impl Descent {
                 );
             }
         }
-        for path in &belongings.files {
-            if !absent.contains(&path) && access(path, AccessFlags::R_OK).is_err() {
-                tracing::warn!(
-                    path = %path.display(),
-                    "user {uid} may not read the configuration: a reload will fail"
-                );
-            }
-        }
-    }
-}
-
-// === impl Belongings ===
-
-impl Belongings {
-    /// All of it.
-    fn paths(&self) -> impl Iterator<Item = &PathBuf> {
-        self.sockets.iter().chain(&self.files)
     }
 }
 

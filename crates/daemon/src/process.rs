@@ -1,8 +1,6 @@
 //! What is set up once for the process: log, metrics, runtimes, the hook for panics.
 
 use std::backtrace::Backtrace;
-use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -48,13 +46,6 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
         .thread_name(name)
         .enable_all();
     builder
-}
-
-/// Writes the process id; without that, the server serves all the same.
-pub(crate) fn write_pid(path: &Path) {
-    if let Err(error) = fs::write(path, format!("{}\n", std::process::id())) {
-        tracing::error!(path = %path.display(), %error, "cannot write the pid file");
-    }
 }
 
 /// Whether a server block asks for debug messages.

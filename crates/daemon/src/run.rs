@@ -1,6 +1,8 @@
 //! `portolan serve`: start, reload, stop.
 
 mod digests;
+mod inspect;
+mod problems;
 mod reload;
 
 use std::fs;
@@ -13,7 +15,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_config::{Config, Loaded};
-use portolan_telemetry::admin::{Admin, Services};
+use portolan_problems::Reporter;
+use portolan_telemetry::admin::{Admin, Prepared, Services};
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::readiness::Readiness;
@@ -27,10 +30,9 @@ use crate::console::Console;
 use crate::generation::{Generation, Plan};
 use crate::load::Origin;
 use crate::parts::{Parts, cores};
-use crate::privileges::{Belongings, Descent};
-use crate::process::{
-    banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn, write_pid,
-};
+use crate::place::Askers;
+use crate::privileges::{Descent, Outcome};
+use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn};
 use crate::signals::{Request, Signals};
 use crate::terminal::complain;
 use crate::yielding::Yielding;
@@ -79,6 +81,15 @@ struct Supervisor {
     counters: ReloadCounters,
     /// Whether a panic is logged with its stack, as `errors` may ask.
     stacktrace: Arc<AtomicBool>,
+    problems: Reporter,
+    /// Whether the configuration came from a regular file, which can be read again.
+    was_file: bool,
+    /// The pid file, until it has been written.
+    pending_pid_file: Option<PathBuf>,
+    /// The port after which the command socket is named, until the socket is open.
+    pending_command_socket: Option<u16>,
+    /// The number of dropped log lines at the last inspection.
+    dropped_lines: u64,
 }
 
 /// Serves until told to stop. `settled` is called when the start is over.
@@ -166,7 +177,13 @@ impl Supervisor {
         };
         let admin = Admin::bind(services, &[])?;
         let counters = ReloadCounters::register(metrics.registry())?;
+        let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
         let mut supervisor = Self {
+            problems: Reporter::new(),
+            was_file: origin.path().is_some_and(Path::is_file),
+            pending_pid_file: options.pidfile.clone(),
+            pending_command_socket: Some(keys.next().map_or(0, |key| key.value.port)),
+            dropped_lines: 0,
             origin,
             port: options.port,
             parts,
@@ -180,22 +197,21 @@ impl Supervisor {
             stacktrace,
         };
         warn(&loaded);
-        let zones = supervisor.apply(&loaded.config, START_PATIENCE).await?;
-        supervisor.open_socket(&loaded.config);
-        if let Some(path) = options.pidfile.as_deref() {
-            write_pid(path);
-        }
+        let zones = supervisor.apply(&loaded, START_PATIENCE).await?;
+        supervisor.open_command_socket();
+        supervisor.write_pid_file();
         if let Some(descent) = descent {
-            descent.descend(&supervisor.belongings(&loaded.config))?;
+            supervisor.drop_privileges(&descent, &loaded.config).await?;
         }
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);
         Ok(supervisor)
     }
 
-    /// Serves `config` from now on, or leaves everything as it was. Gives the
+    /// Serves a configuration from now on, or leaves everything as it was. Gives the
     /// banner's line for each zone and listener.
-    async fn apply(&mut self, config: &Config, patience: Duration) -> anyhow::Result<Vec<String>> {
+    async fn apply(&mut self, loaded: &Loaded, patience: Duration) -> anyhow::Result<Vec<String>> {
+        let config = &loaded.config;
         let mut next = self
             .generation
             .prepare(config, &mut self.parts, patience)
@@ -226,10 +242,7 @@ impl Supervisor {
                 return Err(error);
             }
         };
-        for error in admin.taken() {
-            let error = askers.admin_error(error).to_string().replace('\n', "; ");
-            tracing::error!("{error}; trying again every {ADMIN_RETRY:?}");
-        }
+        self.report_admin_ports(&mut admin, &askers);
         self.generation.count_for_readiness(&next, &self.parts);
         let neighbors = self.parts.sources.network.neighbors();
         let console = config.console.as_ref().map(|console| &console.value);
@@ -243,8 +256,13 @@ impl Supervisor {
         self.reload = config.reload.as_ref().map(|reload| reload.value);
         self.digests = Digests {
             current: config.digest.clone(),
-            failed: None,
+            ..Digests::default()
         };
+        self.note_up_to_date();
+        // Each warning has been logged by itself.
+        let warnings = problems::config_warnings(&self.origin.to_string(), &loaded.warnings);
+        self.problems
+            .replace_with(problems::CONFIG_WARNINGS, warnings, |_| ());
         Ok(zones
             .into_iter()
             .map(|(zone, listener)| {
@@ -257,23 +275,55 @@ impl Supervisor {
             .collect())
     }
 
-    /// Serves the programs beside this one. It goes without: the ports do the same.
-    fn open_socket(&self, config: &Config) {
-        let mut keys = config.blocks.iter().flat_map(|block| &block.value.keys);
-        let port = keys.next().map_or(0, |key| key.value.port);
-        if let Err(error) = self.admin.open_socket(port) {
-            tracing::warn!(%error, "no socket for the commands of this program: they need the address of `health`");
+    /// Raises a problem for each admin endpoint that a new configuration cannot open.
+    fn report_admin_ports(&self, admin: &mut Prepared, askers: &Askers) {
+        let mut addresses = Vec::new();
+        for error in admin.taken() {
+            let address = error.addr().unwrap_or_default().to_owned();
+            let error = askers.admin_error(error);
+            let problem = problems::admin_port_unavailable(&address, &error);
+            self.problems.raise_with(problem, |problem| {
+                let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
+                tracing::error!(problem, "{error}; trying again every {ADMIN_RETRY:?}");
+            });
+            addresses.push(address);
+        }
+        for (addr, cause) in admin.skipped() {
+            self.problems
+                .raise_with(problems::no_version_endpoint(&addr, &cause), |problem| {
+                    let (problem, hint) = (problem.kind.code, &problem.remedy);
+                    tracing::error!(addr, cause, problem, hint, "version endpoint cannot listen");
+                });
+            addresses.push(addr);
+        }
+        for kind in [
+            problems::ADMIN_PORT_UNAVAILABLE,
+            problems::VERSION_PORT_TAKEN,
+        ] {
+            self.problems
+                .retain(kind, |address| addresses.iter().any(|it| it == address));
         }
     }
 
-    /// What has to stay in reach once the process is no longer root.
-    fn belongings(&self, config: &Config) -> Belongings {
+    /// Changes to an ordinary user, who keeps access to the sockets of the engines.
+    async fn drop_privileges(&mut self, descent: &Descent, config: &Config) -> anyhow::Result<()> {
         let blocks = config.blocks.iter();
         let sources = blocks.flat_map(|block| self.parts.directives.sources(&block.value));
-        Belongings {
-            sockets: sources.flat_map(|source| source.sockets()).collect(),
-            files: self.origin.path().map(PathBuf::from).into_iter().collect(),
+        let sockets: Vec<PathBuf> = sources.flat_map(|source| source.sockets()).collect();
+        match descent.descend(&sockets)? {
+            Outcome::Dropped if self.was_file => self.check_access().await,
+            Outcome::Dropped => {}
+            Outcome::StillRoot { error, user } => {
+                self.problems.raise_with(problems::running_as_root(&error, &user), |problem| {
+                    tracing::warn!(
+                        problem = problem.kind.code,
+                        "staying root: {error:#} (in a container: cap_add SETUID and SETGID, or \
+                         user: \"{user}\")"
+                    );
+                });
+            }
         }
+        Ok(())
     }
 
     /// Obeys signals and the reload timer until told to stop. `waiting` is a
@@ -288,6 +338,7 @@ impl Supervisor {
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // It runs on while admin ports are tried again.
         let mut due = pin!(self.next_look());
+        let mut inspection = pin!(tokio::time::sleep(inspect::MIN_INTERVAL));
         let code = loop {
             let request = match waiting.take() {
                 Some(request) => Some(request),
@@ -295,7 +346,15 @@ impl Supervisor {
                     request = signals.next() => Some(request),
                     () = &mut due => None,
                     _ = retry.tick(), if self.admin.is_waiting() => {
-                        self.admin.retry();
+                        for address in self.admin.retry() {
+                            self.problems.clear(problems::ADMIN_PORT_UNAVAILABLE, &address);
+                        }
+                        continue;
+                    }
+                    () = &mut inspection => {
+                        let mut interval = inspect::MIN_INTERVAL;
+                        waiting = signals.until_stop(async { interval = self.inspect().await }).await;
+                        inspection.set(tokio::time::sleep(interval));
                         continue;
                     }
                     () = self.parts.sources.builder.ended() => {

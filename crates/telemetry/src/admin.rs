@@ -39,7 +39,7 @@ use thiserror::Error;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info};
+use tracing::info;
 
 use crate::metrics::{Metrics, prometheus};
 use crate::readiness::Readiness;
@@ -108,8 +108,10 @@ pub struct Prepared {
     plan: Plan,
     /// Listeners on the addresses that are new.
     fresh: BTreeMap<Listen, Fresh>,
-    /// Why there is none on some: another program has the port.
+    /// The reasons why some addresses have to wait.
     taken: Vec<BindError>,
+    /// The optional endpoints that are left out: each address as typed, and the cause.
+    skipped: Vec<(String, String)>,
     /// Ports shared with listeners that are to be closed.
     sharing: PortSharing,
 }
@@ -227,10 +229,11 @@ impl Admin {
     /// Nothing changes until the result is given to [`Admin::commit`]; of several
     /// results, only the first may be. Names other than `localhost` are looked up,
     /// which may block. An address that nobody waits for and that cannot be
-    /// listened on is logged and left out; of one whose port another program has,
-    /// [`Prepared::taken`] tells.
+    /// listened on is left out, and listed by [`Prepared::skipped`]. One that is in use, or
+    /// that the host does not have yet, waits and is listed by [`Prepared::taken`].
     pub fn prepare(&self, endpoints: &[Endpoint]) -> Result<Prepared, BindError> {
-        let mut plan = plan(endpoints)?;
+        let mut skipped = Vec::new();
+        let mut plan = plan(endpoints, &mut skipped)?;
         let mut fresh: BTreeMap<Listen, Fresh> = BTreeMap::new();
         let mut taken = Vec::new();
         let mut sharing = PortSharing::default();
@@ -248,21 +251,23 @@ impl Admin {
                     fresh.insert(listen, bound);
                 }
                 (Err(source), Some(wanted)) if !wanted.is_optional() => {
-                    let is_taken = source.kind() == ErrorKind::AddrInUse;
+                    let can_wait = matches!(
+                        source.kind(),
+                        ErrorKind::AddrInUse | ErrorKind::AddrNotAvailable
+                    );
                     let error = BindError::Listen {
                         addr: wanted.typed.clone(),
                         source,
                     };
                     let is_ours = self.is_planned(listen, &plan)
                         || fresh.values().any(|fresh| listen.overlaps(fresh.local));
-                    if !is_taken || is_ours {
+                    if !can_wait || is_ours {
                         return Err(error);
                     }
                     taken.push(error);
                 }
                 (Err(cause), wanted) => {
-                    let addr = wanted.map(|wanted| wanted.typed.as_str());
-                    error!(target: "plugin", addr, %cause, "version endpoint cannot listen");
+                    skipped.extend(wanted.map(|it| (it.typed.clone(), cause.to_string())));
                     plan.remove(&listen);
                 }
             }
@@ -271,6 +276,7 @@ impl Admin {
             plan,
             fresh,
             taken,
+            skipped,
             sharing,
         })
     }
@@ -281,6 +287,7 @@ impl Admin {
             plan,
             mut fresh,
             taken: _,
+            skipped: _,
             sharing,
         } = prepared;
         self.listening.retain(|listen, listening| {
@@ -311,13 +318,16 @@ impl Admin {
         !self.waiting.is_empty()
     }
 
-    /// Serves what waits for its port, if that is free by now.
-    pub fn retry(&mut self) {
+    /// Serves what waits for its port, if that is free by now. Returns the addresses that
+    /// were opened, as typed.
+    pub fn retry(&mut self) -> Vec<String> {
+        let mut opened = Vec::new();
         for (listen, wanted) in std::mem::take(&mut self.waiting) {
             let socket = listen.open(false).map(Arc::new);
             match socket.and_then(|socket| self.fresh(socket)) {
                 Ok(fresh) => {
                     info!(target: "plugin", "endpoint listening on {}", wanted.typed);
+                    opened.push(wanted.typed.clone());
                     self.open(listen, wanted, fresh);
                 }
                 Err(_) => {
@@ -326,6 +336,7 @@ impl Admin {
             }
         }
         self.publish_state();
+        opened
     }
 
     /// Serves what is wanted of an address.
@@ -461,9 +472,14 @@ impl Endpoint {
 // === impl Prepared ===
 
 impl Prepared {
-    /// Why some endpoints have to wait: another program has the port.
+    /// Why some endpoints have to wait: the port is in use, or the host lacks the address.
     pub fn taken(&mut self) -> Vec<BindError> {
         std::mem::take(&mut self.taken)
+    }
+
+    /// Returns the optional endpoints that are left out: each address as typed, and the cause.
+    pub fn skipped(&mut self) -> Vec<(String, String)> {
+        std::mem::take(&mut self.skipped)
     }
 }
 
@@ -502,13 +518,13 @@ impl Listening {
     }
 }
 
-/// Sorts endpoints by address.
-fn plan(endpoints: &[Endpoint]) -> Result<Plan, AddressError> {
+/// Sorts endpoints by address. Optional ones without a valid address go to `skipped`.
+fn plan(endpoints: &[Endpoint], skipped: &mut Vec<(String, String)>) -> Result<Plan, AddressError> {
     let mut plan = Plan::new();
     for Endpoint { addr, serves } in endpoints {
         let listen = match Listen::resolve(addr) {
             Err(cause) if *serves == Serves::Version => {
-                error!(target: "plugin", addr, %cause, "version endpoint cannot listen");
+                skipped.push((addr.clone(), cause.to_string()));
                 continue;
             }
             resolved => resolved?,

@@ -9,6 +9,8 @@ pub(super) struct Digests {
     pub(super) current: String,
     /// Failed to load; not tried again until it changes.
     pub(super) failed: Option<String>,
+    /// The error that loading gives only because the process is no longer root.
+    pub(super) unreadable: Option<String>,
 }
 
 /// What reloads count.

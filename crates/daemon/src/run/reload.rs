@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use portolan_config::Loaded;
 
-use super::Supervisor;
+use super::{Supervisor, problems};
 use crate::load::LoadError;
 use crate::process::warn;
 
@@ -33,9 +33,7 @@ impl Supervisor {
     pub(super) async fn reload_if_changed(&mut self) {
         const FAILED: &str = "plugin/reload: Corefile changed but reload failed";
         match self.load().await {
-            Ok(loaded) if loaded.config.digest == self.digests.current => {
-                self.digests.failed = None;
-            }
+            Ok(loaded) if loaded.config.digest == self.digests.current => self.note_up_to_date(),
             Ok(loaded) if Some(&loaded.config.digest) == self.digests.failed.as_ref() => {}
             Ok(loaded) => {
                 tracing::info!("Reloading");
@@ -56,7 +54,7 @@ impl Supervisor {
     }
 
     /// Reads the configuration without holding up the control plane.
-    async fn load(&self) -> Result<Loaded, LoadError> {
+    pub(super) async fn load(&self) -> Result<Loaded, LoadError> {
         let (origin, port) = (self.origin.clone(), self.port);
         let path = origin.to_string();
         tokio::task::spawn_blocking(move || origin.load(port))
@@ -72,7 +70,7 @@ impl Supervisor {
     /// Replaces the configuration in effect, or reports what has `failed`.
     async fn reload(&mut self, loaded: Loaded, failed: &str) {
         warn(&loaded);
-        match self.apply(&loaded.config, RELOAD_PATIENCE).await {
+        match self.apply(&loaded, RELOAD_PATIENCE).await {
             Ok(_zones) => {
                 self.counters.loaded(&self.digests.current);
                 tracing::info!("Reloading complete");
@@ -86,6 +84,22 @@ impl Supervisor {
     fn failed(&mut self, what: &str, which: String, error: &anyhow::Error) {
         self.counters.failed();
         self.digests.failed = Some(which);
-        tracing::error!("{what}: {error:#}");
+        self.clear_changes();
+        let problem = problems::reload_failed(&self.origin.to_string(), error);
+        // Every attempt is logged, not only the first, because the log has the full error.
+        tracing::error!(problem = problem.kind.code, "{what}: {error:#}");
+        self.problems.raise_with(problem, |_| ());
+    }
+
+    /// Notes that the configuration on disk is the one in effect.
+    pub(super) fn note_up_to_date(&mut self) {
+        self.digests.failed = None;
+        self.clear_changes();
+        self.problems.replace(problems::RELOAD_FAILED, None);
+    }
+
+    fn clear_changes(&self) {
+        self.problems.replace(problems::CONFIG_CHANGED, None);
+        self.problems.replace(problems::RELOAD_PENDING, None);
     }
 }

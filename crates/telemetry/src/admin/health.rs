@@ -7,6 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use portolan_problems::{Kind, Problem, Reporter};
 use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -18,6 +19,8 @@ use tracing::warn;
 use crate::metrics::prometheus;
 
 use super::routes::HEALTH;
+
+const HEALTH_CHECK_FAILS: Kind = Kind::warning("health_check_fails");
 
 /// What the probe measures.
 #[derive(Debug, Clone)]
@@ -34,6 +37,7 @@ pub(super) struct SelfPoll {
     metrics: HealthMetrics,
     /// Where `/health` is served now.
     targets: watch::Receiver<Vec<SocketAddr>>,
+    problems: Reporter,
 }
 
 // === impl HealthMetrics ===
@@ -63,7 +67,11 @@ impl HealthMetrics {
 impl SelfPoll {
     /// A probe of whatever `targets` holds.
     pub(super) fn new(metrics: HealthMetrics, targets: watch::Receiver<Vec<SocketAddr>>) -> Self {
-        Self { metrics, targets }
+        Self {
+            metrics,
+            targets,
+            problems: Reporter::new(),
+        }
     }
 
     /// Probes until `stop`.
@@ -76,6 +84,12 @@ impl SelfPoll {
                 _ = ticks.tick() => {}
             }
             let targets = self.targets.borrow().clone();
+            let is_served = |subject: &str| {
+                targets
+                    .iter()
+                    .any(|it| reachable(*it).to_string() == subject)
+            };
+            self.problems.retain(HEALTH_CHECK_FAILS, is_served);
             for target in targets {
                 tokio::select! {
                     () = stop.cancelled() => return,
@@ -101,18 +115,35 @@ impl SelfPoll {
                     .any(|&addr| reachable(addr) == target) => {}
             Err(error) => {
                 self.metrics.failures.inc();
-                warn!(
-                    target: "plugin", plugin = "health", %error,
-                    "Local health request to \"http://{target}{HEALTH}\" failed"
-                );
+                self.problems
+                    .raise_with(failure(target, &error), |problem| {
+                        warn!(
+                            target: "plugin", plugin = "health", %error,
+                            problem = problem.kind.code, hint = problem.remedy,
+                            "Local health request to \"http://{target}{HEALTH}\" failed"
+                        );
+                    });
             }
             Ok(()) if elapsed > SLOW => warn!(
                 target: "plugin", plugin = "health", seconds = elapsed.as_secs_f64(),
                 "Local health request to \"http://{target}{HEALTH}\" took more than 1s"
             ),
-            Ok(()) => {}
+            Ok(()) => {
+                self.problems.clear(HEALTH_CHECK_FAILS, &target.to_string());
+            }
         }
     }
+}
+
+fn failure(target: SocketAddr, error: &io::Error) -> Problem {
+    let title = format!("The server cannot reach its own {HEALTH} endpoint at {target}.");
+    Problem::new(HEALTH_CHECK_FAILS, target.to_string(), title)
+        .with_detail(format!("{error}. Health checks from outside may fail too."))
+        .with_remedy(
+            "Check that this host has the address and that no firewall blocks it, and that the \
+             server has processor time and file descriptors left.",
+        )
+        .with_plugin("health")
 }
 
 /// Asks `target` for its health.

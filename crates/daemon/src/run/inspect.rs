@@ -1,0 +1,132 @@
+//! Periodic checks for what can go wrong, or right again, without an event.
+
+use std::fs;
+use std::time::Duration;
+
+use nix::unistd::Uid;
+use tokio::time::Instant;
+
+use super::{Supervisor, problems};
+
+/// The time between two inspections, unless the configuration is slow to read.
+pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(2);
+
+const MAX_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The interval as a multiple of the time that an inspection takes.
+const IDLE_FACTOR: u32 = 200;
+
+// === impl Supervisor ===
+
+impl Supervisor {
+    /// Runs all checks, and returns the time until they are due again.
+    pub(super) async fn inspect(&mut self) -> Duration {
+        let start = Instant::now();
+        self.write_pid_file();
+        self.open_command_socket();
+        self.check_log();
+        self.check_configuration_file().await;
+        (start.elapsed() * IDLE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
+    }
+
+    /// Writes the pid file, unless that has been done.
+    pub(super) fn write_pid_file(&mut self) {
+        let Some(path) = &self.pending_pid_file else {
+            return;
+        };
+        match fs::write(path, format!("{}\n", std::process::id())) {
+            Ok(()) => {
+                self.pending_pid_file = None;
+                self.problems.replace(problems::PID_FILE_UNWRITABLE, None);
+            }
+            Err(error) => {
+                let problem = problems::pid_file_unwritable(path, &error);
+                self.problems.raise_with(problem, |problem| {
+                    let (path, problem, hint) =
+                        (path.display(), problem.kind.code, &problem.remedy);
+                    tracing::error!(%path, %error, problem, hint, "cannot write the pid file");
+                });
+            }
+        }
+    }
+
+    /// Opens the socket for commands such as `portolan status`, unless it is open.
+    pub(super) fn open_command_socket(&mut self) {
+        let Some(port) = self.pending_command_socket else {
+            return;
+        };
+        match self.admin.open_socket(port) {
+            Ok(_name) => {
+                self.pending_command_socket = None;
+                self.problems.replace(problems::NO_COMMAND_SOCKET, None);
+            }
+            Err(error) => self.problems.raise_with(problems::no_command_socket(&error), |problem| {
+                tracing::warn!(
+                    %error,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "no socket for the commands of this program: they need the address of `health`"
+                );
+            }),
+        }
+    }
+
+    /// Checks that the configuration can still be loaded now that the process is no longer root.
+    pub(super) async fn check_access(&mut self) {
+        let Err(error) = self.load().await else {
+            return;
+        };
+        self.digests.unreadable = Some(error.to_string());
+        let (path, uid) = (self.origin.to_string(), Uid::effective().as_raw());
+        self.problems
+            .raise_with(problems::config_unreadable(&path, uid), |problem| {
+                tracing::warn!(
+                    path,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "user {uid} may not read the configuration: a reload will fail"
+                );
+            });
+    }
+
+    fn check_log(&mut self) {
+        let dropped = self.log.dropped_lines().get();
+        if std::mem::replace(&mut self.dropped_lines, dropped) < dropped {
+            self.problems.raise(problems::log_stalled(dropped));
+        }
+    }
+
+    /// Compares the configuration on disk, with its imports, to the one in effect.
+    async fn check_configuration_file(&mut self) {
+        // A pipe, such as `-conf <(...)`, can be read only once.
+        let is_file = |path| fs::metadata(path).map_or(self.was_file, |it| it.is_file());
+        if !self.origin.path().is_some_and(is_file) {
+            return;
+        }
+        let loaded = self.load().await;
+        let on_disk = Some(match &loaded {
+            Ok(loaded) => loaded.config.digest.clone(),
+            Err(error) => error.to_string(),
+        });
+        if loaded.is_ok() {
+            self.digests.unreadable = None;
+            self.problems.replace(problems::CONFIG_UNREADABLE, None);
+        }
+        if on_disk.as_ref() == Some(&self.digests.current) {
+            return self.note_up_to_date();
+        }
+        let is_new = on_disk != self.digests.failed && on_disk != self.digests.unreadable;
+        let file = self.origin.to_string();
+        match self.reload {
+            Some(reload) => {
+                let pending = is_new.then(|| problems::reload_pending(&file, reload.interval));
+                self.problems.replace(problems::RELOAD_PENDING, pending);
+            }
+            None => {
+                let changed =
+                    is_new.then(|| problems::config_changed(&file, loaded.as_ref().err()));
+                self.problems.replace(problems::CONFIG_CHANGED, changed);
+            }
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! The problems of the process itself: its configuration file, admin ports, log and privileges.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use portolan_problems::{Kind, Problem};
+
+use crate::load::LoadError;
+
+pub(super) const RELOAD_FAILED: Kind = Kind::warning("reload_failed");
+pub(super) const CONFIG_CHANGED: Kind = Kind::warning("config_changed");
+pub(super) const RELOAD_PENDING: Kind = Kind::info("reload_pending");
+pub(super) const CONFIG_UNREADABLE: Kind = Kind::info("config_unreadable");
+pub(super) const CONFIG_WARNINGS: Kind = Kind::info("config_warnings");
+pub(super) const ADMIN_PORT_UNAVAILABLE: Kind = Kind::warning("admin_port_unavailable");
+pub(super) const VERSION_PORT_TAKEN: Kind = Kind::info("version_port_taken");
+pub(super) const NO_COMMAND_SOCKET: Kind = Kind::info("no_command_socket");
+pub(super) const PID_FILE_UNWRITABLE: Kind = Kind::warning("pid_file_unwritable");
+const LOG_STALLED: Kind = Kind::warning("log_stalled");
+const RUNNING_AS_ROOT: Kind = Kind::info("running_as_root");
+
+/// The address of the version endpoint when the operator has not chosen one.
+const DEFAULT_VERSION_ADDRESS: &str = ":8081";
+
+/// How long a stalled log stays a problem after the last dropped line.
+const LOG_STALL_LIFETIME: Duration = Duration::from_secs(30);
+
+const HOW_TO_RELOAD: &str = "send SIGHUP to the server (docker kill -s HUP CONTAINER, or \
+                             systemctl reload portolan)";
+
+/// The zone of problems that can affect the answer for any name.
+const ALL_NAMES: &str = ".";
+
+pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
+    let cause = match error.downcast_ref::<LoadError>() {
+        Some(error) => describe(error),
+        None => "The configuration is valid, but could not be applied.".to_owned(),
+    };
+    Problem::new(
+        RELOAD_FAILED,
+        file,
+        format!("The last reload of {file} failed."),
+    )
+    .with_detail(format!(
+        "{cause} The previous configuration is still in use."
+    ))
+    .with_remedy(format!(
+        "Fix the error, which is in the log. Then {HOW_TO_RELOAD}."
+    ))
+    .with_zone(&ALL_NAMES)
+}
+
+pub(super) fn config_changed(file: &str, error: Option<&LoadError>) -> Problem {
+    let title = format!("{file} has changed since it was loaded.");
+    let problem = Problem::new(CONFIG_CHANGED, file, title).with_zone(&ALL_NAMES);
+    match error {
+        None => problem
+            .with_detail("The change is not in effect.")
+            .with_remedy(format!(
+                "To reload it, {HOW_TO_RELOAD}. The reload directive applies changes automatically."
+            )),
+        Some(error) => problem
+            .with_detail(format!(
+                "{} A reload or a restart would fail.",
+                describe(error)
+            ))
+            .with_remedy(format!(
+                "Run portolan check and fix what it reports. Then {HOW_TO_RELOAD}."
+            )),
+    }
+}
+
+pub(super) fn reload_pending(file: &str, interval: Duration) -> Problem {
+    let interval = humantime::format_duration(interval);
+    Problem::new(
+        RELOAD_PENDING,
+        file,
+        format!("{file} has changed and will be reloaded."),
+    )
+    .with_detail(format!(
+        "The reload directive checks it about every {interval}."
+    ))
+    .with_remedy(format!("Wait, or {HOW_TO_RELOAD}."))
+    .with_zone(&ALL_NAMES)
+}
+
+pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
+    let title = format!("User {user} cannot read {file}, or a file that it names.");
+    Problem::new(CONFIG_UNREADABLE, file, title)
+        .with_detail("It was loaded as root. A reload will fail, and changes are not noticed.")
+        .with_remedy(format!(
+            "Let user {user} read these files, or apply changes with a restart."
+        ))
+}
+
+pub(super) fn config_warnings(
+    file: &str,
+    warnings: &[portolan_config::Warning],
+) -> Option<Problem> {
+    let first = &warnings.first()?.position;
+    let detail = match warnings.len() {
+        1 => format!("There is one, at {first}."),
+        count => format!("There are {count}; the first is at {first}."),
+    };
+    let problem = Problem::new(CONFIG_WARNINGS, file, "The configuration has warnings.");
+    Some(
+        problem
+            .with_detail(detail)
+            .with_remedy("Run portolan check to see them."),
+    )
+}
+
+/// Describes an admin endpoint that is retried until its address is available.
+pub(super) fn admin_port_unavailable(address: &str, error: &anyhow::Error) -> Problem {
+    let error = error.to_string();
+    let (cause, remedy) = error
+        .split_once('\n')
+        .unwrap_or((&error, "Change the address"));
+    let title = format!("The HTTP endpoint at {address} is not available.");
+    Problem::new(ADMIN_PORT_UNAVAILABLE, address, title)
+        .with_detail(format!(
+            "{cause}. DNS is not affected, and the address is retried."
+        ))
+        .with_remedy(format!("{remedy}."))
+}
+
+/// Describes a version endpoint that is left out. It is a fault only if the operator chose it.
+pub(super) fn no_version_endpoint(address: &str, cause: &str) -> Problem {
+    let kind = match address {
+        DEFAULT_VERSION_ADDRESS => VERSION_PORT_TAKEN,
+        _ => ADMIN_PORT_UNAVAILABLE,
+    };
+    Problem::new(
+        kind,
+        address,
+        format!("The /version endpoint at {address} is not available."),
+    )
+    .with_detail(format!("Cannot listen: {cause}. DNS is not affected."))
+    .with_remedy("Free the port and reload, or choose another with COREDNS_VERSION_PORT.")
+}
+
+pub(super) fn no_command_socket(error: &io::Error) -> Problem {
+    Problem::new(
+        NO_COMMAND_SOCKET,
+        "",
+        "The socket for local commands could not be opened.",
+    )
+    .with_detail(format!("{error}."))
+    .with_remedy("Give commands the address of the health directive with --at.")
+}
+
+pub(super) fn pid_file_unwritable(path: &Path, error: &io::Error) -> Problem {
+    let path = path.display().to_string();
+    Problem::new(
+        PID_FILE_UNWRITABLE,
+        &path,
+        format!("The pid file {path} cannot be written."),
+    )
+    .with_detail(format!("{error}."))
+    .with_remedy("Create its directory and let the server write to it, or change -pidfile.")
+}
+
+pub(super) fn log_stalled(dropped: u64) -> Problem {
+    Problem::new(LOG_STALLED, "", "Log lines are being dropped.")
+        .with_detail(format!(
+            "Standard output is slow or has failed. {dropped} lines were lost since the start."
+        ))
+        .with_remedy("Check the program or disk that receives the log, or log fewer queries.")
+        .with_lifetime(LOG_STALL_LIFETIME)
+}
+
+pub(super) fn running_as_root(error: &anyhow::Error, user: &str) -> Problem {
+    Problem::new(RUNNING_AS_ROOT, "", "The server is still running as root.")
+        .with_detail(format!("It cannot change its user: {error:#}."))
+        .with_remedy(format!(
+            "Give the container cap_add SETUID and SETGID, or user: \"{user}\"."
+        ))
+}
+
+/// Says where an error is without quoting the file, which may contain secrets.
+fn describe(error: &LoadError) -> String {
+    match error {
+        LoadError::Read { reason, .. } => format!("It cannot be read: {reason}."),
+        LoadError::Mistakes(errors) => match errors.iter().next() {
+            Some(first) => format!("There is an error at {}.", first.position()),
+            None => "It has errors.".to_owned(),
+        },
+    }
+}
