@@ -26,6 +26,7 @@ mod network;
 mod outage;
 mod own_address;
 mod owners;
+mod podman;
 mod privileges;
 mod project;
 mod proxy;

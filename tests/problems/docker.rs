@@ -1,1 +1,396 @@
-//! Problems of docker.
+//! Problems of Docker engines, their containers, and the detected address of the host.
+
+use std::fs::{self, Permissions};
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::docker::{FakeContainer, FakeService};
+use portolan_testkit::netns::{self, Namespace};
+use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::tls::{Authority, TlsFront, Validity};
+use tempfile::TempDir;
+
+use super::{await_cleared, await_raised};
+use crate::cli::site::Site;
+use crate::console::house::Engine;
+use crate::console::lists::told;
+use crate::support::{needs, needs_root, skip};
+
+const LABEL: &str = "coredns.host.name";
+const APP: &str = "app.example.org";
+
+#[test]
+fn each_state_of_an_engine_has_its_own_remedy() -> anyhow::Result<()> {
+    let mut engine = Engine::start()?;
+    engine.0.end();
+    fs::remove_file(socket(&engine))?;
+    let site = engine.serve("", &[])?;
+    let problem = await_raised(&site, "docker_away", "mount the socket")?;
+    ensure!(problem["severity"] == "critical", "{problem}");
+    fs::create_dir(socket(&engine))?;
+    await_raised(&site, "docker_away", "The path is not a socket")?;
+    fs::remove_dir(socket(&engine))?;
+    engine.0.restart()?;
+    await_cleared(&site, "docker_away")?;
+
+    engine.0.end();
+    await_raised(&site, "docker_away", "Nothing listens on the socket")?;
+    engine
+        .0
+        .control()
+        .let_pass(|path| !path.contains("/containers"));
+    engine.0.restart()?;
+    let problem = await_raised(&site, "docker_away", "CONTAINERS=1")?;
+    ensure!(
+        !problem.to_string().contains("Start the engine"),
+        "{problem}"
+    );
+    engine.0.control().let_pass(|_| true);
+    await_cleared(&site, "docker_away")
+}
+
+#[test]
+fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<()> {
+    if !needs_root() {
+        return Ok(());
+    }
+    let mut engine = Engine::start()?;
+    let path = socket(&engine);
+    let set_mode = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode));
+    set_mode(path.parent().context("no directory")?, 0o755)?;
+    // The server would take the group of a socket that exists when it starts.
+    engine.0.end();
+    fs::remove_file(&path)?;
+    let site = Site::start_with(
+        &corefile(&engine.host(), "host_ip 192.0.2.10"),
+        |launch, _| launch.args(["--user", "65534:65534"]),
+    )?;
+    await_raised(&site, "docker_away", "There is no socket")?;
+    engine.0.restart()?;
+    set_mode(&path, 0o600)?;
+    await_raised(&site, "docker_away", "Set the mode to 660")?;
+    set_mode(&path, 0o660)?;
+    await_raised(&site, "docker_away", "--group-add 0")?;
+    set_mode(&path, 0o666)?;
+    await_cleared(&site, "docker_away")
+}
+
+#[test]
+fn each_fault_of_tls_has_its_own_remedy() -> anyhow::Result<()> {
+    let (ours, theirs) = (Authority::new()?, Authority::new()?);
+    let certificates = TempDir::new()?;
+    let directory = certificates.path().display().to_string();
+    let site = Site::start_with(
+        &corefile("https://127.0.0.1:@ready", "host_ip 192.0.2.10"),
+        |launch, _| launch.env("DOCKER_CERT_PATH", &directory),
+    )?;
+    await_raised(&site, "docker_away", "Put ca.pem")?;
+    fs::write(certificates.path().join("ca.pem"), ours.pem())?;
+    let switch_to = |endpoint: &str| {
+        site.rewrite(&corefile(endpoint, "host_ip 192.0.2.10"))?;
+        site.process.signal(Signal::SIGHUP)
+    };
+    let runtime = tokio::runtime::Runtime::new()?;
+    let backend = TcpListener::bind("127.0.0.1:0")?;
+    for (authority, name, validity, remedy) in [
+        (&theirs, "127.0.0.1", Validity::Current, "Put the authority"),
+        (
+            &ours,
+            "other.example.org",
+            Validity::Current,
+            "Connect by a name",
+        ),
+        (&ours, "127.0.0.1", Validity::Expired, "Check the clock"),
+    ] {
+        let identity = authority.issue(&[name], validity)?;
+        let front = runtime.block_on(TlsFront::start(&identity, backend.local_addr()?))?;
+        switch_to(&format!("https://{}", front.addr()))?;
+        await_raised(&site, "docker_away", remedy)?;
+    }
+    let engine = Engine::start()?;
+    switch_to(&engine.host())?;
+    await_cleared(&site, "docker_away")
+}
+
+#[test]
+fn bad_labels_are_a_notice_for_each_running_container() -> anyhow::Result<()> {
+    let mut engine = Engine::start()?;
+    let control = engine.0.control();
+    engine.run("a", "http://a.example.org/");
+    let site = engine.serve("", &[])?;
+    let problem = await_raised(&site, "bad_labels", "http://a.example.org/")?;
+    ensure!(
+        problem["severity"] == "notice" && problem["subject"] == "container a",
+        "{problem}"
+    );
+    control.stop(&Engine::id("a"));
+    await_cleared(&site, "bad_labels")?;
+    control.start(&Engine::id("a"));
+    await_raised(&site, "bad_labels", "container a")?;
+    engine.run("b", "b.example.org,b..example.org");
+    await_raised(&site, "bad_labels", "b..example.org")?;
+    ensure!(told(&site, "status")?["problems"].as_array().map(Vec::len) == Some(2));
+    site.await_count("container b has labels", 1)?;
+    ensure!(
+        site.count("container a has labels") == 1,
+        "{}",
+        site.output()
+    );
+    control.rename(&Engine::id("b"), "renamed");
+    await_raised(&site, "bad_labels", "container renamed")?;
+    control.destroy(&Engine::id("a"));
+    // No event tells of this, only the next list.
+    control.forget(&Engine::id("b"));
+    engine.0.restart()?;
+    await_cleared(&site, "bad_labels")
+}
+
+#[test]
+fn services_are_a_problem_while_they_are_mislabeled_unlisted_or_too_many() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    let site = engine.serve_with("swarm", "", &[])?;
+    control.deploy(FakeService::new("shop", LABEL, "shop..example.org").on(&[1]));
+    await_raised(&site, "bad_labels", "service shop")?;
+    control.deploy(FakeService::new("shop", LABEL, "shop.example.org").on(&[1]));
+    await_cleared(&site, "bad_labels")?;
+
+    control.refuse_swarm(Some((503, "The swarm does not have a leader")));
+    await_raised(&site, "swarm_fails", "docker node ls")?;
+    control.refuse_swarm(Some((403, "Forbidden")));
+    await_raised(&site, "swarm_fails", "let the proxy pass")?;
+    control.refuse_swarm(None);
+    await_cleared(&site, "swarm_fails")?;
+
+    for number in 0..16_384 {
+        control.put_service(FakeService::new(&format!("s{number}"), "a", "b").on(&[]));
+    }
+    await_raised(&site, "too_many_containers", "more services than")?;
+    control.remove_service("shop");
+    await_cleared(&site, "too_many_containers")
+}
+
+#[test]
+fn inspections_are_a_problem_while_they_are_refused_or_fail() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.let_pass(|path| !path.contains("/containers/c1"));
+    control.put(FakeContainer::new("c1", LABEL, APP));
+    let site = engine.serve_with("healthy_only", "", &[])?;
+    await_raised(&site, "inspection_fails", "/containers/ID/json")?;
+    control.let_pass(|_| true);
+    await_cleared(&site, "inspection_fails")?;
+    site.ports.await_address(APP, [192, 0, 2, 10])?;
+
+    control.fail_inspections(1_000);
+    control.run(FakeContainer::new("c2", LABEL, APP));
+    await_raised(&site, "inspection_fails", "container name-c2")?;
+    control.fail_inspections(0);
+    await_cleared(&site, "inspection_fails")
+}
+
+#[test]
+fn a_container_without_its_own_address_is_a_notice() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.put(FakeContainer::new("c1", LABEL, APP).in_network("macvlan", ""));
+    let site = engine.serve_with("target container", "", &[])?;
+    await_raised(&site, "no_container_address", "Write its address")?;
+    control.move_to("c1", "bridge", "172.17.0.2");
+    await_cleared(&site, "no_container_address")?;
+
+    let in_lan = FakeContainer::new("c2", LABEL, APP).with("portolan.target", "container:lan");
+    control.run(in_lan.in_network("bridge", "172.17.0.3"));
+    await_raised(&site, "no_container_address", "Connect the container")?;
+    control.destroy("c2");
+    await_cleared(&site, "no_container_address")
+}
+
+#[test]
+fn a_shared_network_is_found_by_name_and_is_a_notice_while_it_is_missing() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.put(FakeContainer::new("c1", LABEL, APP).in_network_of("media-vpn_1.a"));
+    let site = engine.serve_with("target container", "", &[])?;
+    await_raised(&site, "no_container_address", "whose network it shares")?;
+    // That container shares the network of a third one.
+    control.run(FakeContainer::new("c3", "a", "b").in_network("bridge", "172.20.3.7"));
+    control.run(FakeContainer {
+        name: "media-vpn_1.a".to_owned(),
+        ..FakeContainer::new("c2", "a", "b").in_network_of("name-c3")
+    });
+    control.restart("c1");
+    await_cleared(&site, "no_container_address")?;
+    site.ports.await_address(APP, [172, 20, 3, 7])?;
+    control.move_to("c3", "other", "172.20.4.7");
+    site.ports.await_address(APP, [172, 20, 4, 7])
+}
+
+#[test]
+fn a_network_without_containers_is_pointed_out() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.put(FakeContainer::new("c1", LABEL, APP).in_network("bridge", "172.17.0.2"));
+    let site = engine.serve_with("target container lan", "", &[])?;
+    await_raised(&site, "unused_network", "the network lan")?;
+    control.run(FakeContainer::new("c2", LABEL, APP).in_network("lan", "192.0.2.20"));
+    await_cleared(&site, "unused_network")
+}
+
+#[test]
+fn a_name_that_two_projects_have_is_a_notice() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    for (project, address) in [("shop", "192.0.2.1"), ("blog", "192.0.2.2")] {
+        engine.run_with(
+            project,
+            &[
+                ("com.docker.compose.project", project),
+                ("com.docker.compose.service", "db"),
+                ("portolan.target", address),
+            ],
+        );
+    }
+    let site = engine.serve_with("names {service}.example.org", "", &[])?;
+    await_raised(
+        &site,
+        "ambiguous_name",
+        "names {service}.{project}.example.org",
+    )?;
+    engine.0.control().destroy(&Engine::id("blog"));
+    await_cleared(&site, "ambiguous_name")
+}
+
+#[test]
+fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
+    let (engine, port) = (Engine::start()?, free_port());
+    let check = format!("tcp:{port} interval=1s rise=1 fall=1");
+    let labels = [
+        (LABEL, APP),
+        ("portolan.target", "127.0.0.1"),
+        ("portolan.check", &check),
+    ];
+    engine.run_with("web", &labels);
+    let site = engine.serve("", &[])?;
+    let problem = await_raised(&site, "target_down", "container web")?;
+    ensure!(problem.to_string().contains("refused"), "{problem}");
+    let _service = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    await_cleared(&site, "target_down")?;
+
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    host.enter(|| {
+        let engine = Engine::start()?;
+        engine.run_with(
+            "nas",
+            &[labels[0], ("portolan.target", "192.0.2.7"), labels[2]],
+        );
+        let site = engine.serve("", &[])?;
+        await_raised(&site, "check_skipped", "label_checks any")?;
+        engine.0.control().destroy(&Engine::id("nas"));
+        await_cleared(&site, "check_skipped")
+    })
+}
+
+#[test]
+fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    host.enter(|| {
+        let engine = Engine::start()?;
+        engine.run_with("web", &[(LABEL, APP), ("portolan.target", "wan")]);
+        let site = engine.serve("", &[])?;
+        await_raised(&site, "no_container_address", "public address")?;
+        engine.0.control().destroy(&Engine::id("web"));
+        await_cleared(&site, "no_container_address")
+    })
+}
+
+#[test]
+fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyhow::Result<()> {
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    let engine = Engine::start()?;
+    engine.run("web", APP);
+    host.enter(|| {
+        let site = Site::start(&corefile(&engine.host(), ""))?;
+        await_raised(&site, "no_host_address", "HOSTIP")?;
+        add_uplink(&host, "br-0123456789ab", "172.18.0.1")?;
+        await_cleared(&site, "no_host_address")?;
+        await_raised(&site, "wrong_host_address", "HOSTIP")?;
+
+        let configured = Site::start(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
+        configured.ports.await_address(APP, [192, 0, 2, 10])?;
+        ensure!(
+            configured.count("container bridge") == 0,
+            "{}",
+            configured.output()
+        );
+
+        host.run(&["ip", "link", "del", "br-0123456789ab"], "")?;
+        add_uplink(&host, "br-lan", "192.168.1.10")?;
+        site.ports.await_address(APP, [192, 168, 1, 10])?;
+        await_cleared(&site, "wrong_host_address")?;
+        ensure!(site.count("br-lan") == 0, "{}", site.output());
+        Ok(())
+    })
+}
+
+#[test]
+fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set()
+-> anyhow::Result<()> {
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    add_uplink(&host, "eth0", "172.17.0.5")?;
+    let engine = Engine::start()?;
+    engine.run("web", APP);
+    let own = FakeContainer::new("portolan", "a", "b").in_network("bridge", "172.17.0.5");
+    engine.0.control().put(own);
+    host.enter(|| {
+        let site = Site::start(&corefile(&engine.host(), ""))?;
+        let problem = await_raised(&site, "wrong_host_address", "HOSTIP")?;
+        ensure!(problem["severity"] == "critical" && problem["subject"] == "172.17.0.5");
+        site.rewrite(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
+        site.process.signal(Signal::SIGHUP)?;
+        await_cleared(&site, "wrong_host_address")
+    })
+}
+
+fn corefile(endpoint: &str, property: &str) -> String {
+    format!(
+        ".:@dns {{\n bind 127.0.0.1\n health 127.0.0.1:@health\n \
+         docker-cluster {{\n docker_socket {endpoint}\n {property}\n }}\n}}\n"
+    )
+}
+
+fn socket(engine: &Engine) -> PathBuf {
+    engine.host().trim_start_matches("unix://").into()
+}
+
+/// Creates a network with nothing but a loopback interface, or says why it cannot.
+fn isolated_host() -> anyhow::Result<Option<Namespace>> {
+    if !needs(&["ip", "iptables-restore"]) || !needs_root() {
+        return Ok(None);
+    }
+    if let Err(reason) = netns::check() {
+        skip(&format!("needs networks: {reason:#}"));
+        return Ok(None);
+    }
+    let host = Namespace::new()?;
+    host.run(&["ip", "link", "set", "lo", "up"], "")?;
+    Ok(Some(host))
+}
+
+/// Adds an interface that has the default route, and leads nowhere.
+fn add_uplink(host: &Namespace, name: &str, address: &str) -> anyhow::Result<()> {
+    let batch = format!(
+        "link add {name} type veth peer name peer\nlink set peer up\nlink set {name} up\n\
+         addr add {address}/24 dev {name}\nroute add default dev {name}\n"
+    );
+    host.run(&["ip", "-batch", "-"], &batch).map(drop)
+}

@@ -1,13 +1,14 @@
 //! Health checks that labels ask for. Rows pass here on their way to the table, and those
 //! with an address that fails are marked as down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_check::{Probe, Prober};
-use portolan_proto::Rdata;
-use portolan_table::{Change, Row, Source};
+use portolan_problems::Reporter;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{Change, LayerId, Row, Source};
 use tokio::sync::watch;
 
 use crate::config::Config;
@@ -15,7 +16,8 @@ use crate::failing_check::FailingCheck;
 use crate::host_ip::host_addresses;
 use crate::inventory::Inventory;
 use crate::labels::LabelCheck;
-use crate::reach::permit;
+use crate::problems::{self, CHECK_SKIPPED, NO_CONTAINER_ADDRESS, PLUGIN, TARGET_DOWN};
+use crate::reach::{Refusal, permit};
 use crate::shown::shown;
 
 /// The checks of the containers of one engine.
@@ -26,8 +28,9 @@ pub(crate) struct Checks {
     failing: watch::Sender<Vec<FailingCheck>>,
     /// The containers that have a check.
     containers: BTreeMap<Source, Checked>,
-    /// Whether it was said that names lack the public address.
-    has_warned: bool,
+    /// The containers whose names wait for the public address, with their own names.
+    placeholders: BTreeMap<(Source, LayerId), Arc<str>>,
+    reporter: Reporter,
 }
 
 /// A container with a check.
@@ -48,7 +51,7 @@ struct Target {
     /// The address.
     address: IpAddr,
     /// Its probe, unless it may not be probed.
-    probe: Option<Arc<Probe>>,
+    probe: Result<Arc<Probe>, Refusal>,
     /// Whether its rows are marked.
     is_down: bool,
 }
@@ -68,7 +71,8 @@ impl Checks {
                 .map(|prober| (prober.clone(), prober.changes())),
             failing: config.failing.clone(),
             containers: BTreeMap::new(),
-            has_warned: false,
+            placeholders: BTreeMap::new(),
+            reporter: Reporter::new(),
         }
     }
 
@@ -84,10 +88,11 @@ impl Checks {
             else {
                 continue;
             };
-            if change.rows.first().is_some_and(Row::is_placeholder)
-                && !std::mem::replace(&mut self.has_warned, true)
-            {
-                tracing::warn!(plugin = "docker-cluster", container = %shown(name), "names have no address until wan-address has found the public one");
+            let key = (change.source.clone(), change.layer);
+            if change.rows.first().is_some_and(Row::is_placeholder) {
+                self.placeholders.insert(key, Arc::clone(name));
+            } else {
+                self.placeholders.remove(&key);
             }
             let mut checked = self.containers.remove(&change.source).unwrap_or_default();
             let Some((label, reach)) = inventory.check_of(id) else {
@@ -100,7 +105,7 @@ impl Checks {
             let interfaces = interfaces
                 .get_or_insert_with(|| host_addresses().iter().map(|it| it.address).collect());
             let others = self.containers.values().flat_map(|it| &it.targets);
-            let room = MAX_PROBES.saturating_sub(others.filter(|it| it.probe.is_some()).count());
+            let room = MAX_PROBES.saturating_sub(others.filter(|it| it.probe.is_ok()).count());
             checked.take(change, room, &|address| {
                 permit(address, &reach, interfaces)?;
                 Ok(prober.probe(address, &label.check, label.timing))
@@ -111,6 +116,7 @@ impl Checks {
             }
         }
         self.tell();
+        self.report_placeholders();
     }
 
     /// Waits for results, and gives the changes that follow from them. Cancel safe.
@@ -139,7 +145,7 @@ impl Checks {
         let mut failing = Vec::new();
         for (source, checked) in &self.containers {
             for target in checked.targets.iter().filter(|it| it.is_down) {
-                failing.extend(target.probe.as_ref().map(|probe| FailingCheck {
+                failing.extend(target.probe.as_ref().ok().map(|probe| FailingCheck {
                     source: source.clone(),
                     name: checked.name.clone(),
                     address: target.address,
@@ -148,6 +154,29 @@ impl Checks {
             }
         }
         self.failing.send_replace(failing);
+        let mut subjects = BTreeSet::new();
+        for (source, checked) in &self.containers {
+            checked.report(source, &self.reporter, &mut subjects);
+        }
+        for kind in [TARGET_DOWN, CHECK_SKIPPED] {
+            self.reporter
+                .retain(kind, |subject| subjects.contains(subject));
+        }
+    }
+
+    fn report_placeholders(&self) {
+        let example = self.placeholders.values().next();
+        let problem = example.map(|name| problems::public_address_pending(name));
+        self.reporter
+            .replace_with(NO_CONTAINER_ADDRESS, problem, |problem| {
+                tracing::warn!(
+                    plugin = PLUGIN,
+                    container = example.map(|name| shown(name)),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "names have no address until wan-address has found the public one"
+                );
+            });
     }
 }
 
@@ -159,7 +188,7 @@ impl Checked {
         &mut self,
         change: &Change,
         room: usize,
-        probe: &dyn Fn(IpAddr) -> Result<Arc<Probe>, &'static str>,
+        probe: &dyn Fn(IpAddr) -> Result<Arc<Probe>, Refusal>,
     ) {
         self.layers.retain(|it| it.layer != change.layer);
         self.layers.push(change.clone());
@@ -171,20 +200,16 @@ impl Checked {
         };
         self.targets
             .retain(|it| addresses().any(|address| address == it.address));
-        let mut refusal = None;
         for address in addresses() {
             if self.targets.iter().all(|it| it.address != address) {
                 let probe = if self.targets.len() < room {
                     probe(address)
                 } else {
-                    Err("too many addresses are checked")
+                    Err(Refusal::TooMany)
                 };
-                let probe = probe
-                    .inspect_err(|why| refusal = Some((address, *why)))
-                    .ok();
                 let is_down = probe
                     .as_ref()
-                    .is_some_and(|it| it.health().is_up == Some(false));
+                    .is_ok_and(|it| it.health().is_up == Some(false));
                 self.targets.push(Target {
                     address,
                     probe,
@@ -192,9 +217,58 @@ impl Checked {
                 });
             }
         }
-        if let Some((address, why)) = refusal {
-            tracing::warn!(plugin = "docker-cluster", container = self.name, %address, "address is not checked: {why}");
+    }
+
+    /// Raises a problem for each address that is down and one for those that are not probed, and
+    /// adds their subjects to `subjects`.
+    fn report(&self, source: &Source, reporter: &Reporter, subjects: &mut BTreeSet<String>) {
+        if self
+            .targets
+            .iter()
+            .all(|it| it.probe.is_ok() && !it.is_down)
+        {
+            return;
         }
+        let container = &self.name;
+        let owner = match source {
+            Source::Service { .. } => format!("service {container}"),
+            _ => format!("container {container}"),
+        };
+        let mut is_skip_reported = false;
+        for Target {
+            address,
+            probe,
+            is_down,
+        } in &self.targets
+        {
+            let problem = match probe {
+                Ok(probe) if *is_down => problems::target_down(&owner, *address, probe),
+                Err(refusal) if !std::mem::replace(&mut is_skip_reported, true) => {
+                    problems::check_skipped(&owner, *address, *refusal)
+                }
+                _ => continue,
+            };
+            subjects.insert(problem.subject.clone());
+            reporter.raise_with(problems::within(problem, self.first_name()), |problem| {
+                let (problem, hint) = (problem.kind.code, &problem.remedy);
+                match probe {
+                    Ok(probe) => tracing::warn!(
+                        plugin = PLUGIN, container, %address, check = %probe.check(),
+                        cause = probe.cause(), problem, hint, "target is down"
+                    ),
+                    Err(why) => tracing::warn!(
+                        plugin = PLUGIN, container, %address, problem, hint,
+                        "address is not checked: {why}"
+                    ),
+                }
+            });
+        }
+    }
+
+    fn first_name(&self) -> Option<&Name> {
+        let mut rows = self.layers.iter().flat_map(|it| &it.rows);
+        rows.find(|row| address_of(row).is_some())
+            .map(|row| &row.owner)
     }
 
     /// Looks at the probes. Says whether an address has gone down or come back.
@@ -206,16 +280,14 @@ impl Checked {
             is_down,
         } in &mut self.targets
         {
-            let Some(probe) = probe
+            if !probe
                 .as_ref()
-                .filter(|it| it.health().is_up == Some(*is_down))
-            else {
+                .is_ok_and(|it| it.health().is_up == Some(*is_down))
+            {
                 continue;
-            };
+            }
             (*is_down, has_changed) = (!*is_down, true);
-            if *is_down {
-                tracing::warn!(plugin = "docker-cluster", container, %address, check = %probe.check(), cause = probe.cause(), "target is down");
-            } else {
+            if !*is_down {
                 tracing::info!(plugin = "docker-cluster", container, %address, "target is up");
             }
         }

@@ -84,6 +84,9 @@ const EVENTS: [&str; 11] = [
 /// How often a question is asked with another beginning of its path.
 const MAX_ATTEMPTS: usize = 3;
 
+/// How many containers are followed when each shares the network of the next.
+const MAX_SHARING_DEPTH: usize = 4;
+
 /// Longest answer, in octets: the list of a hundred thousand containers.
 const MAX_ANSWER: usize = 256 << 20;
 
@@ -231,13 +234,22 @@ impl Client {
     async fn inspect_all(&self, id: &str) -> Result<Observed, Error> {
         let path = |id: &str| format!("/containers/{id}/json");
         let answer = self.fetch(&path(id)).await?;
-        let (mut observed, host) = inspection::read(id, &answer)?;
-        let is_id = |id: &String| id.bytes().all(|octet| octet.is_ascii_alphanumeric());
-        if let Some(host) = host.filter(is_id) {
-            let answer = self.fetch(&path(&host)).await?;
-            let (host, _) = inspection::read(&host, &answer)?;
-            let networks = host.networks;
-            observed.networks = networks.map(|networks| networks.shared_by(host.id));
+        let (mut observed, mut host) = inspection::read(id, &answer)?;
+        for _ in 0..MAX_SHARING_DEPTH {
+            let Some(name) = host.take().filter(|name| is_container_name(name)) else {
+                break;
+            };
+            let (id, networks) = match self.fetch(&path(&name)).await {
+                Ok(answer) => {
+                    let (other, next) = inspection::read(&name, &answer)?;
+                    host = next;
+                    (other.id, other.networks)
+                }
+                // This says that the other container is gone, not the one that was asked for.
+                Err(error) if error.status() == Some(404) => (name.into(), None),
+                Err(error) => return Err(error),
+            };
+            observed.networks = Some(networks.unwrap_or_default().shared_by(id));
         }
         Ok(observed)
     }
@@ -287,6 +299,14 @@ impl Client {
     fn set_prefix(&self, prefix: Prefix) {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner) = prefix;
     }
+}
+
+/// Returns whether a text is a valid name or ID of a container, and so is safe within a path.
+fn is_container_name(text: &str) -> bool {
+    text.starts_with(|it: char| it.is_ascii_alphanumeric())
+        && text
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
 }
 
 /// The path of the list of containers that run, paused ones among them, and those in the
@@ -345,6 +365,20 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn only_names_that_an_engine_accepts_become_part_of_a_path() {
+        assert!(
+            ["0123abcd", "media-vpn", "media_vpn.1"]
+                .into_iter()
+                .all(is_container_name)
+        );
+        assert!(
+            !["", "..", "a/b", "a?b", "a b"]
+                .into_iter()
+                .any(is_container_name)
+        );
+    }
 
     #[tokio::test]
     async fn a_refusal_whose_words_do_not_come_is_told_all_the_same() {

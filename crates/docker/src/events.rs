@@ -79,10 +79,16 @@ fn event(message: Message) -> Option<Event> {
     let id = actor.id.filter(|id| !id.is_empty())?;
     let mut labels = actor.attributes.unwrap_or_default();
     if message.kind.as_deref() == Some("network") {
-        let id = labels.remove("container").filter(|id| !id.is_empty())?;
+        let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
+        let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
+            Some(container) => (container, Action::Network),
+            // For Podman, the actor is the container instead of the network.
+            None if is_move => (id, Action::PodmanNetwork),
+            None => return None,
+        };
         return Some(Event {
             id: Arc::from(id),
-            action: Action::Network,
+            action,
             name: None,
             labels: Labels::new(),
             time: message.time_nano.unwrap_or_default(),
@@ -130,20 +136,26 @@ mod tests {
     #[test]
     fn the_result_of_a_health_check_is_found_where_each_engine_has_it() {
         for (message, expected) in [
-            (r#""Action": "health_status: healthy""#, Health::Healthy),
+            (
+                r#""Action": "health_status: healthy""#,
+                Action::Health(Health::Healthy),
+            ),
             (
                 r#""Action": "health_status", "HealthStatus": "unhealthy""#,
-                Health::Unhealthy,
+                Action::PodmanHealth(Health::Unhealthy),
             ),
-            (r#""Action": "health_status""#, Health::Unknown),
+            (
+                r#""Action": "health_status""#,
+                Action::PodmanHealth(Health::Unknown),
+            ),
             (
                 r#""Action": "health_status", "HealthStatus": null"#,
-                Health::Unknown,
+                Action::PodmanHealth(Health::Unknown),
             ),
         ] {
             let line = format!(r#"{{"Actor": {{"ID": "c1", "Attributes": null}}, {message}}}"#);
             let event = read(line.as_bytes()).unwrap().unwrap();
-            assert_eq!(event.action, Action::Health(expected), "{message}");
+            assert_eq!(event.action, expected, "{message}");
         }
     }
 
@@ -154,7 +166,11 @@ mod tests {
         let event = read(line.as_bytes()).unwrap().unwrap();
         assert_eq!((&*event.id, event.action), ("c1", Action::Network));
         assert!(event.name.is_none() && event.facts().is_none());
-        let line = line.replace("container", "other");
+        let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"c1",
+            "Attributes":{"containerExitCode":"0","image":"","name":"web","podId":""}}}"#;
+        let event = read(line.as_bytes()).unwrap().unwrap();
+        assert_eq!((&*event.id, event.action), ("c1", Action::PodmanNetwork));
+        let line = line.replace("connect", "create");
         assert!(read(line.as_bytes()).unwrap().is_none());
     }
 

@@ -67,17 +67,11 @@ pub fn host_addresses() -> Vec<portolan_target::HostAddress> {
 // === impl HostIps ===
 
 impl HostIps {
-    /// Looks at the host; whether the addresses are others now. One that is likely
-    /// wrong is logged with a warning.
+    /// Looks at the host; whether the addresses are others now.
     pub fn look(&mut self, now: Instant) -> bool {
         let before = self.addresses();
         self.follow(&Host::read(), now);
-        let addresses = self.addresses();
-        let is_new = |held: &&Held| !before.contains(&held.address);
-        for held in [&self.v4, &self.v6].into_iter().flatten().filter(is_new) {
-            warn_of_bridge(held);
-        }
-        addresses != before
+        self.addresses() != before
     }
 
     /// The addresses, IPv4 first; none if the host has had none that others can
@@ -148,20 +142,20 @@ fn next(
     }
 }
 
-/// Says that an address belongs to a network of containers.
-fn warn_of_bridge(
-    Held {
-        address, interface, ..
-    }: &Held,
-) {
-    if interface == "docker0" || interface.starts_with("br-") {
-        tracing::warn!(
-            plugin = "docker-cluster",
-            %address,
-            "detected host IP: it belongs to the container bridge {interface}, which other hosts \
-             cannot reach: set HOSTIP or host_ip"
-        );
-    }
+/// Returns the name of the interface that has `address`, if it is a bridge of Docker or Podman.
+pub fn container_bridge(address: IpAddr) -> Option<String> {
+    let interface = Host::read().find(address)?.interface.clone();
+    is_container_bridge(&interface).then_some(interface)
+}
+
+/// Docker names the bridge of a network after the first 12 digits of the network's ID, and Podman
+/// numbers its bridges. Other names, such as `br-lan` of OpenWrt, belong to the host.
+fn is_container_bridge(interface: &str) -> bool {
+    let is_id = |id: &str| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit());
+    let stem = interface.trim_end_matches(|it: char| it.is_ascii_digit());
+    matches!(interface, "docker0" | "docker_gwbridge")
+        || interface.strip_prefix("br-").is_some_and(is_id)
+        || stem != interface && matches!(stem, "podman" | "cni-podman")
 }
 
 // === impl Held ===

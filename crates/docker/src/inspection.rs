@@ -4,6 +4,7 @@
 //! versions. Only the few that matter are read.
 
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -84,6 +85,14 @@ struct State {
 struct Check {
     /// Its result.
     status: Option<String>,
+    /// Its latest runs, oldest first.
+    log: Option<Lenient<Vec<Run>>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Run {
+    end: String,
 }
 
 /// Reads the inspection of the container that was asked for as `id`. Gives it, and the container whose network it
@@ -124,6 +133,7 @@ pub(crate) fn read(
         networks: Some(networks.of_project(project(&labels))),
         labels,
         process: state.process(),
+        checked_at: state.health.as_ref().and_then(Check::ended_at),
         health: match health {
             None | Some("") => Health::Unchecked,
             Some(status) => Health::parse(status),
@@ -144,6 +154,17 @@ impl Settings {
     }
 }
 
+// === impl Check ===
+
+impl Check {
+    fn ended_at(&self) -> Option<i64> {
+        match self.log.as_ref()? {
+            Lenient::Known(runs) => unix_nanos(&runs.last()?.end),
+            Lenient::Other(_) => None,
+        }
+    }
+}
+
 // === impl State ===
 
 impl State {
@@ -156,6 +177,19 @@ impl State {
             _ => Process::Stopped,
         })
     }
+}
+
+/// Reads a time of RFC 3339. Engines write it in their own time zone, which `humantime` rejects.
+fn unix_nanos(text: &str) -> Option<i64> {
+    let (local, zone) = text.split_at_checked(text.rfind(['Z', '+', '-'])?)?;
+    let local = humantime::parse_rfc3339_weak(local).ok()?;
+    let local = i64::try_from(local.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
+    let offset: i16 = match zone {
+        "Z" => 0,
+        _ => zone.replace(':', "").parse().ok()?,
+    };
+    let minutes = i64::from(offset / 100 * 60 + offset % 100);
+    local.checked_sub(minutes * 60_000_000_000)
 }
 
 #[cfg(test)]
@@ -182,6 +216,22 @@ mod tests {
             let answer = format!(r#"{{"State": {{{state}}}}}"#);
             let (observed, _) = read("c1", answer.as_bytes()).unwrap();
             assert_eq!(observed.process, expected, "{state}");
+        }
+    }
+
+    #[test]
+    fn the_end_of_the_latest_check_is_read_in_any_time_zone() {
+        for (end, expected) in [
+            ("1970-01-02T00:00:00.5Z", Some(86_400_500_000_000)),
+            ("1970-01-02T05:30:00.5+05:30", Some(86_400_500_000_000)),
+            ("1970-01-01T20:30:00-03:30", Some(86_400_000_000_000)),
+            ("yesterday", None),
+        ] {
+            let answer = format!(
+                r#"{{"State": {{"Health": {{"Log": [{{"End": ""}}, {{"End": "{end}"}}]}}}}}}"#
+            );
+            let (observed, _) = read("c1", answer.as_bytes()).unwrap();
+            assert_eq!(observed.checked_at, expected, "{end}");
         }
     }
 

@@ -35,7 +35,6 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -66,10 +65,12 @@ mod clashes;
 mod container;
 mod ended;
 mod events;
+mod faults;
 mod inspections;
 mod lists;
 mod mislabeled;
 mod naming;
+mod pending_check;
 mod refusals;
 mod services;
 mod serving;
@@ -81,6 +82,7 @@ mod vacant;
 pub(crate) use actions::Actions;
 pub(crate) use actions::Notice;
 pub(crate) use actions::Ticket;
+pub(crate) use faults::{AddressFault, Fault, LabelFaults};
 
 /// The containers of one engine.
 #[derive(Debug)]
@@ -100,9 +102,11 @@ pub(crate) struct Inventory {
     touched: Option<BTreeSet<Id>>,
     /// Containers that have just ended.
     ended: Ended,
-    /// Containers whose bad labels have been reported.
-    reported: HashSet<Id>,
-    /// Containers that have such labels now.
+    /// Containers that had a fault when they were last settled.
+    troubled: BTreeSet<Id>,
+    /// The first container since the last list that was not followed, because there are too many.
+    first_ignored: Option<Arc<str>>,
+    /// Containers that have bad labels.
     mislabeled: Mislabeled,
     /// Names that services of two projects have.
     clashes: Clashes,
@@ -135,7 +139,8 @@ impl Inventory {
             alarms: BTreeSet::new(),
             touched: None,
             ended: Ended::default(),
-            reported: HashSet::new(),
+            troubled: BTreeSet::new(),
+            first_ignored: None,
             mislabeled: Mislabeled::default(),
             clashes: Clashes::default(),
             unseen,
@@ -244,11 +249,10 @@ impl Inventory {
     }
 
     /// The container `id`, made known if need be.
-    fn entry(&mut self, id: &Id, name: &str, actions: &mut Actions) -> Option<&mut Container> {
+    fn entry(&mut self, id: &Id, name: &str) -> Option<&mut Container> {
         if !self.containers.contains_key(id) {
             if self.containers.len() >= MAX_CONTAINERS {
-                let name = Arc::from(name);
-                actions.notices.push(Notice::TooMany { name });
+                self.first_ignored.get_or_insert_with(|| Arc::from(name));
                 return None;
             }
             self.containers

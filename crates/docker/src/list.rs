@@ -125,6 +125,7 @@ impl Summary {
             name: name.map(|name| plain(name)).unwrap_or_default(),
             image: self.image.unwrap_or_default(),
             details: None,
+            checked_at: None,
             networks: match self.host_config.as_ref().and_then(Mode::host) {
                 Some(_) => None,
                 None => self

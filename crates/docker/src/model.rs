@@ -16,7 +16,7 @@ pub(crate) type Id = Arc<str>;
 pub(crate) type Labels = HashMap<String, String>;
 
 /// What has labels that give names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A container.
     Container,
@@ -74,10 +74,14 @@ pub(crate) enum Action {
     Rename,
     /// Its health check has another result.
     Health(Health),
+    /// Podman runs its health check. The status may be the one from before the check.
+    PodmanHealth(Health),
     /// A signal, which may or may not end it.
     Kill,
     /// It has entered a network, or left one.
     Network,
+    /// The same as [`Action::Network`], from Podman.
+    PodmanNetwork,
     /// A service or a node of the swarm has changed: the event is not about a container.
     Swarm,
     /// What has no bearing on names.
@@ -134,6 +138,8 @@ pub(crate) struct Observed {
     pub(crate) process: Process,
     /// Its health, as far as this view tells.
     pub(crate) health: Health,
+    /// When its latest health check ended, in nanoseconds since 1970 on the engine's clock.
+    pub(crate) checked_at: Option<i64>,
 }
 
 /// Outcome of an inspection.
@@ -177,8 +183,10 @@ impl Action {
     /// result of a health check elsewhere in the event.
     pub(crate) fn parse(text: &str, health: Option<&str>) -> Self {
         if let Some(rest) = text.strip_prefix("health_status") {
-            let status = rest.strip_prefix(':').or(health).unwrap_or_default();
-            return Self::Health(Health::parse(status.trim()));
+            return match rest.strip_prefix(':') {
+                Some(status) => Self::Health(Health::parse(status.trim())),
+                None => Self::PodmanHealth(Health::parse(health.unwrap_or_default().trim())),
+            };
         }
         match text {
             "start" => Self::Start,
@@ -205,9 +213,9 @@ impl Action {
             Self::Pause => "pause",
             Self::Unpause => "unpause",
             Self::Rename => "rename",
-            Self::Health(_) => "health_status",
+            Self::Health(_) | Self::PodmanHealth(_) => "health_status",
             Self::Kill => "kill",
-            Self::Network => "network",
+            Self::Network | Self::PodmanNetwork => "network",
             Self::Swarm => "swarm",
             Self::Other => "other",
         }
@@ -323,7 +331,7 @@ mod tests {
             ("remove", Action::Destroy),
             ("health_status: healthy", Action::Health(Health::Healthy)),
             ("health_status: starting", Action::Health(Health::Starting)),
-            ("health_status", Action::Health(Health::Unhealthy)),
+            ("health_status", Action::PodmanHealth(Health::Unhealthy)),
             ("health_status: odd", Action::Health(Health::Unknown)),
             ("exec_create: sh", Action::Other),
             ("", Action::Other),

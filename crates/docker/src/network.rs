@@ -185,7 +185,8 @@ impl Mode {
     /// The container whose network this one shares.
     pub(crate) fn host(&self) -> Option<&str> {
         let mode = self.network_mode.as_deref()?;
-        mode.strip_prefix("container:").filter(|id| !id.is_empty())
+        let name = mode.strip_prefix("container:")?;
+        Some(name.strip_prefix('/').unwrap_or(name)).filter(|name| !name.is_empty())
     }
 }
 
@@ -224,6 +225,7 @@ mod tests {
     fn a_container_may_share_the_network_of_another() {
         for (mode, expected) in [
             ("container:c1", Some("c1")),
+            ("container:/media-vpn", Some("media-vpn")),
             ("host", None),
             ("container:", None),
         ] {

@@ -1,192 +1,224 @@
-//! What is said about an engine that cannot be reached: once that it is away,
-//! once more if a cause shows that people can remove, and once that it is
-//! back. Never a line for each attempt.
+//! Reports an engine that cannot be used, with the remedy for the cause.
+//!
+//! The problem follows every change of the cause. The log gets one line when the outage begins,
+//! and one for each later cause that does not go away by itself.
 
-use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::time::Duration;
-use std::time::Instant;
+use std::error::Error as StdError;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, io, iter};
+
+use nix::unistd::{Gid, getegid, getgroups};
+use portolan_problems::Reporter;
+use portolan_transport::HttpError;
+use tokio_rustls::rustls;
 
 use crate::endpoint::Endpoint;
 use crate::error::Error;
+use crate::problems::{self, Cause, DOCKER_AWAY, PLUGIN};
 
-/// How long a socket may refuse connections before its file is called stale.
-/// An engine that restarts needs less.
+/// How long a socket may refuse connections before it may be stale. A restart takes less.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
-/// What to do about a proxy that says no.
-const LET_PASS: &str = "a proxy in front of the engine has to let GET requests for /events, \
-                        /containers/json and /containers/ID/json pass, with /v1.NN before them or \
-                        without";
+/// The permission bits that let the group of a socket connect to it.
+const GROUP_WRITE: u32 = 0o020;
 
-/// Whether an engine is away, and what has been said about it.
+/// The state of an engine's outage.
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
-    /// Whether its absence has been reported.
-    is_reported: bool,
-    /// Whether missing permission has been reported.
-    is_permission_reported: bool,
-    /// Whether a stale socket has been reported.
-    is_stale_reported: bool,
-    /// Since when its socket, though there, refuses connections.
+    reporter: Reporter,
+    /// The causes that have been logged during this outage.
+    logged: Vec<Cause>,
     refused_since: Option<Instant>,
-}
-
-/// Something to say about an outage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Report {
-    /// The engine is away.
-    Away {
-        /// What to do about it, if we know.
-        hint: Option<String>,
-    },
-    /// It still is, for a reason that can be removed.
-    Hint(String),
 }
 
 // === impl Outage ===
 
 impl Outage {
-    /// Takes note of a failure; what is to be said, if anything.
+    /// Reports a failed attempt. `was_synced` says whether there are records to keep.
     pub(crate) fn failed(
         &mut self,
         error: &Error,
         endpoint: &Endpoint,
+        was_synced: bool,
         now: Instant,
-    ) -> Option<Report> {
-        let kind = error.io_kind();
-        let refused = kind == Some(io::ErrorKind::ConnectionRefused);
-        let is_stale = refused && self.is_stale(endpoint, now);
-        if !refused {
+    ) {
+        let mut cause = diagnose(error, endpoint);
+        if cause == Cause::NotListening {
+            let since = *self.refused_since.get_or_insert(now);
+            if now.saturating_duration_since(since) >= STALE_AFTER {
+                cause = Cause::Stale;
+            }
+        } else {
             self.refused_since = None;
         }
-        let denied = kind == Some(io::ErrorKind::PermissionDenied);
-        let mut hint = match error.status() {
-            Some(403) => Some(LET_PASS.to_owned()),
-            _ => hint(kind, endpoint),
-        };
-        if is_stale && !self.is_stale_reported {
-            self.is_stale_reported = true;
-            hint = Some(
-                "its socket file refuses connections for long: if it is mounted into a container \
-                 as a single file, it may belong to an engine that is gone; restart this container, \
-                 or mount the socket's directory instead"
-                    .to_owned(),
+        tracing::debug!(plugin = PLUGIN, %endpoint, %error, "connection attempt failed");
+        let problem = problems::docker_away(endpoint, error, cause, was_synced);
+        self.reporter.raise_with(problem, |problem| {
+            let message = match (self.logged.is_empty(), was_synced) {
+                (true, true) => "lost connection to Docker daemon, keeping what is known",
+                (true, false) => "cannot connect to Docker daemon, trying on",
+                _ if cause.is_part_of_restart() || self.logged.contains(&cause) => return,
+                _ => "Docker daemon is still away",
+            };
+            self.logged.push(cause);
+            tracing::warn!(
+                plugin = PLUGIN, %endpoint, %error, problem = problem.kind.code,
+                hint = problem.remedy, "{message}"
             );
-        } else if self.is_reported && (!denied || self.is_permission_reported) {
-            return None;
-        }
-        self.is_permission_reported |= denied;
-        if std::mem::replace(&mut self.is_reported, true) {
-            hint.map(Report::Hint)
-        } else {
-            Some(Report::Away { hint })
-        }
+        });
     }
 
-    /// The engine is back. True if its absence had been reported.
-    pub(crate) fn ended(&mut self) -> bool {
-        std::mem::take(self).is_reported
-    }
-
-    /// Whether a socket has been refusing connections for long.
-    fn is_stale(&mut self, endpoint: &Endpoint, now: Instant) -> bool {
-        let since = *self.refused_since.get_or_insert(now);
-        endpoint.socket_path().is_some() && now.saturating_duration_since(since) >= STALE_AFTER
+    /// Clears the problem, because the engine is back.
+    pub(crate) fn ended(&mut self) {
+        self.reporter.retain(DOCKER_AWAY, |_| false);
+        self.logged.clear();
+        self.refused_since = None;
     }
 }
 
-/// What can be done about a failure.
-fn hint(kind: Option<io::ErrorKind>, endpoint: &Endpoint) -> Option<String> {
-    let path = endpoint.socket_path()?;
-    match kind? {
-        io::ErrorKind::PermissionDenied => {
-            let group = match std::fs::metadata(path) {
-                Ok(metadata) => metadata.gid().to_string(),
-                Err(_) => "GID of the socket".to_owned(),
-            };
-            Some(format!(
-                "no permission: run with the group of the socket, as in `group_add: [\"{group}\"]` \
-                 or `--group-add {group}`"
-            ))
-        }
-        io::ErrorKind::NotFound => Some(format!(
-            "there is no socket: is the engine running, and {} mounted?",
-            path.display()
-        )),
-        io::ErrorKind::ConnectionRefused => {
-            Some("nobody listens on the socket: is the engine running?".to_owned())
-        }
-        _ => None,
+fn diagnose(error: &Error, endpoint: &Endpoint) -> Cause {
+    match error {
+        Error::Certificate(_) => Cause::CertificateFiles,
+        Error::Timeout => Cause::Silent,
+        Error::EndOfEvents => Cause::Interrupted,
+        Error::Json(_) => Cause::NotAnEngine,
+        Error::Refused { status, message } => match status {
+            400 if message.contains("HTTPS") => Cause::NeedsTls,
+            401 | 403 => Cause::Forbidden,
+            500.. => Cause::ServerError,
+            _ => Cause::NotAnEngine,
+        },
+        Error::Http(http) => match (tls_error(http), error.io_kind(), endpoint.socket_path()) {
+            (Some(tls), ..) => diagnose_tls(tls),
+            (None, Some(kind), Some(path)) => diagnose_socket(kind, path),
+            (None, Some(io::ErrorKind::ConnectionRefused), None) => Cause::PortClosed,
+            (None, Some(_), None) => Cause::Unreachable,
+            _ if matches!(http, HttpError::Http(it) if it.is_parse()) => Cause::NotAnEngine,
+            _ => Cause::Interrupted,
+        },
     }
+}
+
+fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> Cause {
+    match (kind, fs::metadata(path)) {
+        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => Cause::NoSocket,
+        (_, Ok(file)) if !file.file_type().is_socket() => Cause::NotASocket,
+        (io::ErrorKind::ConnectionRefused, _) => Cause::NotListening,
+        (io::ErrorKind::PermissionDenied, Err(_)) => Cause::DirectoryDenied,
+        (io::ErrorKind::PermissionDenied, Ok(socket)) => {
+            let group = Gid::from_raw(socket.gid());
+            if socket.mode() & GROUP_WRITE == 0 {
+                Cause::ModeDenied
+            } else if getegid() == group || getgroups().is_ok_and(|all| all.contains(&group)) {
+                Cause::PolicyDenied
+            } else {
+                Cause::NotInGroup(socket.gid())
+            }
+        }
+        _ => Cause::Interrupted,
+    }
+}
+
+fn diagnose_tls(error: &rustls::Error) -> Cause {
+    use rustls::CertificateError as Certificate;
+    match error {
+        rustls::Error::InvalidCertificate(
+            Certificate::Expired
+            | Certificate::ExpiredContext { .. }
+            | Certificate::NotValidYet
+            | Certificate::NotValidYetContext { .. },
+        ) => Cause::CertificateDates,
+        rustls::Error::InvalidCertificate(
+            Certificate::NotValidForName | Certificate::NotValidForNameContext { .. },
+        ) => Cause::CertificateName,
+        rustls::Error::InvalidCertificate(_) => Cause::CertificateIssuer,
+        rustls::Error::AlertReceived(_) => Cause::ClientRejected,
+        _ => Cause::NoTls,
+    }
+}
+
+/// Finds the TLS error behind an HTTP error. With TLS 1.3, an engine rejects a client certificate
+/// after the handshake, so that error comes from reading the response.
+fn tls_error(error: &HttpError) -> Option<&rustls::Error> {
+    let first: &(dyn StdError + 'static) = match error {
+        HttpError::Io(error) => error,
+        HttpError::Http(error) => error,
+        _ => return None,
+    };
+    iter::successors(Some(first), |&error| error.source())
+        .find_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_transport::HttpError;
+    use std::os::unix::fs::PermissionsExt as _;
+    use std::os::unix::net::UnixListener;
 
     use super::*;
-
-    #[test]
-    fn an_outage_is_reported_once() {
-        let mut outage = Outage::default();
-        let now = start();
-        let endpoint = Endpoint::parse("tcp://192.0.2.1:2375", None).unwrap();
-        let error = error(io::ErrorKind::TimedOut);
-        assert_eq!(
-            outage.failed(&error, &endpoint, now),
-            Some(Report::Away { hint: None })
-        );
-        for _ in 0..100 {
-            assert_eq!(outage.failed(&error, &endpoint, now + STALE_AFTER), None);
-        }
-        assert!(outage.ended());
-        assert!(!outage.ended());
-    }
-
-    #[test]
-    fn missing_permission_names_the_group_once() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let gid = file.as_file().metadata().unwrap().gid().to_string();
-        let endpoint = Endpoint::Unix(file.path().to_owned());
-        let mut outage = Outage::default();
-        outage.failed(&error(io::ErrorKind::NotFound), &endpoint, start());
-        let denied = error(io::ErrorKind::PermissionDenied);
-        let Some(Report::Hint(hint)) = outage.failed(&denied, &endpoint, start()) else {
-            panic!("no hint");
-        };
-        assert!(hint.contains("group_add") && hint.contains(&gid), "{hint}");
-        assert_eq!(outage.failed(&denied, &endpoint, start()), None);
-    }
-
-    #[test]
-    fn a_socket_that_refuses_for_long_is_called_stale_once() {
-        let endpoint = Endpoint::Unix("/run/docker.sock".into());
-        let refused = error(io::ErrorKind::ConnectionRefused);
-        let mut outage = Outage::default();
-        let now = start();
-        assert!(matches!(
-            outage.failed(&refused, &endpoint, now),
-            Some(Report::Away { .. })
-        ));
-        assert_eq!(
-            outage.failed(&refused, &endpoint, now + STALE_AFTER / 2),
-            None
-        );
-        let report = outage.failed(&refused, &endpoint, now + STALE_AFTER);
-        assert!(matches!(report, Some(Report::Hint(hint)) if hint.contains("directory")));
-        assert_eq!(
-            outage.failed(&refused, &endpoint, now + STALE_AFTER * 2),
-            None
-        );
-    }
+    use crate::clock::now;
 
     fn error(kind: io::ErrorKind) -> Error {
         HttpError::from(io::Error::from(kind)).into()
     }
 
-    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
-    fn start() -> Instant {
-        Instant::now()
+    #[test]
+    fn a_restart_is_logged_once_and_a_socket_that_keeps_refusing_once_more() {
+        let endpoint = Endpoint::Unix("/nonexistent/docker.sock".into());
+        let (mut outage, start) = (Outage::default(), now());
+        let refused = error(io::ErrorKind::ConnectionRefused);
+        let mut fail = |error: &Error, after: Duration| {
+            outage.failed(error, &endpoint, true, start + after);
+            let remedy = outage.reporter.active().remove(0).problem.remedy;
+            (outage.logged.len(), remedy.contains("stale"))
+        };
+        assert_eq!(fail(&Error::EndOfEvents, Duration::ZERO), (1, false));
+        assert_eq!(fail(&refused, Duration::ZERO), (1, false));
+        assert_eq!(fail(&refused, STALE_AFTER / 2), (1, false));
+        assert_eq!(fail(&refused, STALE_AFTER), (2, true));
+        assert_eq!(fail(&refused, STALE_AFTER * 2), (2, true));
+        outage.ended();
+        assert!(outage.reporter.active().is_empty() && outage.logged.is_empty());
+    }
+
+    #[test]
+    fn the_group_is_not_blamed_where_it_would_not_help() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("docker.sock");
+        let denied = || diagnose_socket(io::ErrorKind::PermissionDenied, &path);
+        assert_eq!(denied(), Cause::DirectoryDenied);
+        let _listener = UnixListener::bind(&path).unwrap();
+        for (mode, expected) in [(0o600, Cause::ModeDenied), (0o660, Cause::PolicyDenied)] {
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(denied(), expected);
+        }
+    }
+
+    #[test]
+    fn remote_failures_are_told_apart() {
+        let endpoint = Endpoint::parse("tcp://192.0.2.1:2375", None).unwrap();
+        let status = |status, message: &str| Error::Refused {
+            status,
+            message: message.to_owned(),
+        };
+        let alert = rustls::Error::AlertReceived(rustls::AlertDescription::BadCertificate);
+        for (error, expected) in [
+            (error(io::ErrorKind::ConnectionRefused), Cause::PortClosed),
+            (error(io::ErrorKind::TimedOut), Cause::Unreachable),
+            (Error::Timeout, Cause::Silent),
+            (
+                status(400, "Client sent an HTTP request to an HTTPS server."),
+                Cause::NeedsTls,
+            ),
+            (status(404, ""), Cause::NotAnEngine),
+            (status(503, ""), Cause::ServerError),
+            (
+                HttpError::from(io::Error::other(alert)).into(),
+                Cause::ClientRejected,
+            ),
+        ] {
+            assert_eq!(diagnose(&error, &endpoint), expected, "{error}");
+        }
     }
 }

@@ -13,9 +13,9 @@ use tokio::sync::mpsc;
 use tokio::sync::watch;
 
 use crate::endpoint::Endpoint;
+use crate::fault_report::FaultReport;
 use crate::inventory::Inventory;
 use crate::inventory::Notice;
-use crate::labels::Misspelt;
 use crate::metrics::Families;
 use crate::model::Action;
 use crate::model::Kind;
@@ -42,6 +42,7 @@ pub(crate) struct Outlet {
     connected: watch::Sender<bool>,
     /// What this engine adds to the gauges.
     share: Share,
+    faults: FaultReport,
 }
 
 /// How far the first sync has come.
@@ -95,6 +96,7 @@ impl Outlet {
             state,
             connected,
             share: Share::default(),
+            faults: FaultReport::default(),
         };
         // The series exist from the start.
         outlet.share_out(Share::default());
@@ -180,82 +182,7 @@ impl Outlet {
                 shown(&name),
                 listing(&hostnames)
             ),
-            Notice::BadLabels { name, problems } => {
-                self.metrics.invalid_names.inc_by(problems.count);
-                if problems
-                    .shown
-                    .iter()
-                    .any(|it| it.contains("external-dns.io/"))
-                {
-                    // Filters that were written for external-dns-docker look for these words.
-                    tracing::warn!(plugin = "publish", container = %shown(&name), "container has invalid labels of external-dns");
-                }
-                let fault = match problems.are_of_variables() {
-                    true => "has variables that cannot be used, ignoring",
-                    false => "has labels that cannot be used, ignoring",
-                };
-                tracing::warn!(
-                    plugin = "docker-cluster",
-                    endpoint,
-                    ignored = problems.count,
-                    "{kind} {} {fault}: {}",
-                    shown(&name),
-                    problems.shown.join("; ")
-                );
-            }
-            Notice::Misspelt { name, target } => {
-                let Misspelt { word, meant } = target;
-                tracing::warn!(
-                    plugin = "docker-cluster",
-                    endpoint,
-                    "names of {kind} {} are aliases of the name {word}, as its label \
-                     portolan.target says: write {meant} if you mean that, or {word}. with a dot",
-                    shown(&name)
-                );
-            }
-            Notice::NoAddress { name } => tracing::warn!(
-                plugin = "docker-cluster",
-                endpoint,
-                "the engine knows no address of container {}, whose names point to this host \
-                 now: write the address into its label portolan.target",
-                shown(&name)
-            ),
-            Notice::UnknownNetwork {
-                wanted,
-                name,
-                networks,
-            } => tracing::warn!(
-                plugin = "docker-cluster",
-                endpoint,
-                "no container is in the network {wanted} that target names: container {}, for \
-                 one, is in {networks}, and its names point to this host",
-                shown(&name)
-            ),
-            Notice::Clash {
-                name,
-                projects: [one, other],
-                instead,
-            } => tracing::warn!(
-                plugin = "docker-cluster",
-                endpoint,
-                "services of the projects {} and {} are both called {name}, and clients reach \
-                 one or the other: write names {instead}",
-                shown(&one),
-                shown(&other)
-            ),
             Notice::OfService(notice) => self.tell_one(Kind::Service, *notice),
-            Notice::TooMany { name } if kind == Kind::Service => tracing::warn!(
-                plugin = "docker-cluster",
-                endpoint,
-                "too many services, ignoring {} and those after it",
-                shown(&name)
-            ),
-            Notice::TooMany { name } => tracing::warn!(
-                plugin = "docker-cluster",
-                endpoint,
-                "too many containers, ignoring {}",
-                shown(&name)
-            ),
         }
     }
 
@@ -283,8 +210,10 @@ impl Outlet {
         self.metrics.last_sync.set(seconds);
     }
 
-    /// Brings the gauges up to date.
+    /// Brings the gauges and the problems of containers up to date.
     pub(crate) fn gauge(&mut self, is_connected: bool, inventory: &Inventory) {
+        self.faults
+            .update(inventory.faults(), &self.endpoint, &self.metrics);
         self.connected.send_if_modified(|before| {
             let was_connected = std::mem::replace(before, is_connected);
             was_connected != is_connected

@@ -19,12 +19,23 @@ pub(crate) struct Reach<'a> {
     pub(crate) is_anywhere: bool,
 }
 
+/// Why an address is not probed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("link-local, multicast and unspecified addresses never are")]
+    Forbidden,
+    #[error("it is not of the engine's host; 'label_checks any' allows that")]
+    OtherHost,
+    #[error("too many addresses are checked")]
+    TooMany,
+}
+
 /// Whether a label may have an address probed. `interfaces` are those of this machine.
 pub(crate) fn permit(
     address: IpAddr,
     reach: &Reach<'_>,
     interfaces: &[IpAddr],
-) -> Result<(), &'static str> {
+) -> Result<(), Refusal> {
     let address = address.to_canonical();
     // The metadata services of clouds are link-local.
     let is_link_local = match address {
@@ -32,7 +43,7 @@ pub(crate) fn permit(
         IpAddr::V6(v6) => v6.is_unicast_link_local(),
     };
     if is_link_local || address.is_multicast() || address.is_unspecified() {
-        return Err("link-local, multicast and unspecified addresses never are");
+        return Err(Refusal::Forbidden);
     }
     let is_host =
         reach.host_ips.contains(&address) && !reach.public.is_some_and(|it| it.has(address));
@@ -40,7 +51,7 @@ pub(crate) fn permit(
         || interfaces.contains(&address)
         || reach.container.contains(&address);
     if !(reach.is_anywhere || is_host || reach.is_local && is_here) {
-        return Err("it is not of the engine's host; 'label_checks any' allows that");
+        return Err(Refusal::OtherHost);
     }
     Ok(())
 }
@@ -75,7 +86,7 @@ mod tests {
                 // The warning must not advise 'label_checks any', which would not help.
                 assert_eq!(
                     permit(address, &reach, &own),
-                    Err("link-local, multicast and unspecified addresses never are"),
+                    Err(Refusal::Forbidden),
                     "{text}"
                 );
             }

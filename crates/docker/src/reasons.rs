@@ -122,14 +122,6 @@ impl Reasons {
         Some(witnesses)
     }
 
-    /// Whether names point to this host, and no address of it is known.
-    pub fn lacks_host_address(&self) -> bool {
-        let config = &self.0.config;
-        !config.host_is_public
-            && config.own_networks.is_none()
-            && config.host_ips.borrow().is_empty()
-    }
-
     /// The last of the labels that hold names, to show to a beginner.
     pub fn label(&self) -> Option<&str> {
         self.0.config.labels.last().map(String::as_str)

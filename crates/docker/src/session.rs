@@ -33,6 +33,7 @@ use crate::error::Error;
 use crate::inventory::Actions;
 use crate::list::List;
 use crate::model::Event;
+use crate::problems::{self, INSPECTION_FAILS, PLUGIN};
 use crate::socket_watch::SocketWatch;
 use crate::watcher::End;
 use crate::watcher::Watcher;
@@ -173,13 +174,18 @@ impl Watcher {
     ) -> Result<(), End> {
         if let Some(error) = error {
             self.outlet.count_error();
-            let is_refused = error.status() == Some(403) && self.config.needs_details();
-            if is_refused && !std::mem::replace(&mut inspections.is_refusal_told, true) {
-                tracing::warn!(
-                    plugin = "docker-cluster", endpoint = %self.config.endpoint,
-                    "containers cannot be inspected, and have only the names that a list tells: \
-                     let the proxy pass /containers/ID/json"
-                );
+            let config = &self.config;
+            // A list has everything else that an inspection would tell.
+            if error.status() == Some(403) && (config.needs_details() || config.healthy_only) {
+                let problem = problems::inspections_refused(&config.endpoint);
+                self.reporter.raise_with(problem, |problem| {
+                    tracing::warn!(
+                        plugin = PLUGIN, endpoint = %config.endpoint,
+                        problem = problem.kind.code, hint = problem.remedy,
+                        "containers cannot be inspected, and have only the names that a list \
+                         tells: let the proxy pass /containers/ID/json"
+                    );
+                });
             }
             let id = ticket.id.get(..12).unwrap_or(&ticket.id);
             tracing::debug!(
@@ -280,6 +286,9 @@ impl Watcher {
         inspections.add(actions.inspect);
         if actions.relist {
             lists.soon(now());
+        }
+        if !self.inventory.has_refusals() {
+            self.reporter.retain(INSPECTION_FAILS, |_| false);
         }
         // What is there from the start is summed up.
         let news = self.inventory.news(actions.notices);

@@ -162,6 +162,7 @@ impl Service {
                 labels: object.spec.labels.unwrap_or_default(),
                 image: String::new(),
                 details: None,
+                checked_at: None,
                 networks: None,
                 process: Process::Stopped,
                 // Swarm calls a task running only once it is healthy.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use portolan_problems::Reporter;
 use portolan_table::Change;
 use portolan_target::Public;
 use portolan_transport::Backoff;
@@ -27,9 +28,9 @@ use crate::error::Error;
 use crate::inventory::Actions;
 use crate::inventory::Inventory;
 use crate::outage::Outage;
-use crate::outage::Report;
 use crate::outlet::Outlet;
 use crate::outlet::TableGone;
+use crate::problems::{INSPECTION_FAILS, SWARM_FAILS};
 use crate::reasons::Questions;
 use crate::socket_watch::SocketWatch;
 
@@ -65,6 +66,8 @@ pub(crate) struct Watcher {
     pub(crate) outlet: Outlet,
     /// Whether the engine is away.
     pub(crate) outage: Outage,
+    /// Reports the requests that fail on a connection that otherwise works.
+    pub(crate) reporter: Reporter,
     /// Who wants to know how long the rows of which container stay.
     pub(crate) questions: Questions,
     /// Shutdown waits for connections here.
@@ -117,6 +120,7 @@ impl Watcher {
             config,
             outlet,
             outage: Outage::default(),
+            reporter: Reporter::new(),
             tracker,
             cancel,
             synced_at: None,
@@ -161,30 +165,16 @@ impl Watcher {
         }
         self.outlet.gauge(false, &self.inventory);
         self.failed(error);
+        for kind in [INSPECTION_FAILS, SWARM_FAILS] {
+            self.reporter.retain(kind, |_| false);
+        }
     }
 
     /// Counts a failure, and reports it unless that has been done.
     pub(crate) fn failed(&mut self, error: &Error) {
         self.outlet.count_error();
-        let endpoint = &self.config.endpoint;
-        let report = self.outage.failed(error, endpoint, now());
-        let plugin = "docker-cluster";
-        match report {
-            Some(Report::Away { hint }) => {
-                let hint = hint.as_deref();
-                if self.was_synced {
-                    tracing::warn!(plugin, %endpoint, %error, hint,
-                        "lost connection to Docker daemon, keeping what is known");
-                } else {
-                    tracing::warn!(plugin, %endpoint, %error, hint,
-                        "cannot connect to Docker daemon, trying on");
-                }
-            }
-            Some(Report::Hint(hint)) => {
-                tracing::warn!(plugin, %endpoint, %error, hint, "Docker daemon is still away");
-            }
-            None => tracing::debug!(plugin, %endpoint, %error, "Docker daemon is still away"),
-        }
+        self.outage
+            .failed(error, &self.config.endpoint, self.was_synced, now());
         self.outlet.first_attempt_failed();
     }
 

@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 mod connection;
+mod podman;
 mod swarm;
 
 pub use swarm::FakeService;
@@ -269,7 +270,7 @@ impl FakeContainer {
         self
     }
 
-    /// In the network of another container.
+    /// In the network of another container, which is given by its ID or its name.
     #[must_use]
     pub fn in_network_of(mut self, id: &str) -> Self {
         self.network_host = Some(id.to_owned());
@@ -578,7 +579,8 @@ impl State {
 
     /// A container, as `/containers/{id}/json` shows it.
     fn inspect(&self, id: &str) -> Option<Value> {
-        let container = self.containers.get(id)?;
+        let by_name = || self.containers.values().find(|it| it.name == id);
+        let container = self.containers.get(id).or_else(by_name)?;
         let mut state = json!({
             "Status": container.state,
             "Running": matches!(container.state.as_str(), "running" | "paused" | "restarting"),

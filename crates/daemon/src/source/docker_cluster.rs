@@ -22,7 +22,7 @@ use prometheus::Registry;
 use super::answered::{Answered, of_all_names};
 use super::context::Context;
 use super::directive::{Directive, Load, SourceConfig, Started, Starting};
-use super::host_ips::Asker;
+use super::host_ips::{AddressReport, Asker};
 use super::identity::Identity;
 use super::layers::derived;
 use super::tellers::Tellers;
@@ -174,7 +174,8 @@ impl ContainersConfig {
         } else {
             None
         };
-        let host_ips = ASKER.follow(&directive.host, context);
+        let report = AddressReport::new(directive.own_networks.is_none());
+        let host_ips = ASKER.follow_with(&directive.host, report, context);
         host_name::serve(directive, &self.servers, host_ips.clone(), context).await;
         // Any member may be the one that publishes.
         let shared = attachment.as_ref().map(cluster::Attachment::wishes);

@@ -1,11 +1,15 @@
 //! Which addresses names point to.
 
+pub(super) mod problems;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_config as config;
+use portolan_problems::{Kind, Problem, Reporter};
 use tokio::sync::watch;
 
+use self::problems::{NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
 use super::context::Context;
 
 /// Who asks for the addresses.
@@ -15,6 +19,35 @@ pub(super) struct Asker {
     pub(super) plugin: &'static str,
     /// What it lacks without an address.
     pub(super) lost: &'static str,
+}
+
+/// Reports the faults of detected addresses.
+pub(super) struct AddressReport(Option<Reporter>);
+
+// === impl AddressReport ===
+
+impl AddressReport {
+    /// Creates a report. Unless names point to this host by default, faults are only logged.
+    pub(super) fn new(is_default_target: bool) -> Self {
+        Self(is_default_target.then(Reporter::new))
+    }
+
+    /// Raises a problem. `log` gets the values of the fields `problem` and `hint`.
+    pub(super) fn raise(&self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
+        match &self.0 {
+            Some(reporter) => {
+                reporter.raise_with(problem, |it| log(Some(it.kind.code), Some(&it.remedy)));
+            }
+            None => log(None, None),
+        }
+    }
+
+    /// Clears the problems of a kind whose subject `keep` rejects.
+    pub(super) fn retain(&self, kind: Kind, keep: impl Fn(&str) -> bool) {
+        if let Some(reporter) = &self.0 {
+            reporter.retain(kind, keep);
+        }
+    }
 }
 
 // === impl Asker ===
@@ -27,7 +60,17 @@ impl Asker {
         host: &config::HostAddresses,
         context: &Context<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
-        let mut own = self.follow_own(host, context);
+        self.follow_with(host, AddressReport::new(true), context)
+    }
+
+    /// Follows the addresses as [`follow`](Self::follow) does, with faults going to `report`.
+    pub(super) fn follow_with(
+        self,
+        host: &config::HostAddresses,
+        report: AddressReport,
+        context: &Context<'_>,
+    ) -> watch::Receiver<Vec<IpAddr>> {
+        let mut own = self.follow_own(host, report, context);
         if host.public.is_empty() {
             return own;
         }
@@ -56,6 +99,7 @@ impl Asker {
     fn follow_own(
         self,
         host: &config::HostAddresses,
+        report: AddressReport,
         context: &Context<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
         if !host.detect {
@@ -64,11 +108,11 @@ impl Asker {
         let configured = host.addresses.clone();
         let mut found = context.parts.network.addresses();
         let (sender, addresses) = watch::channel(all(&configured, &found.borrow_and_update()));
-        self.report(&addresses.borrow());
+        self.report(&addresses.borrow(), &configured, &report);
         let follow = async move {
             while found.changed().await.is_ok() {
                 let now = all(&configured, &found.borrow_and_update());
-                self.report(&now);
+                self.report(&now, &configured, &report);
                 sender.send_replace(now);
             }
         };
@@ -77,19 +121,41 @@ impl Asker {
         addresses
     }
 
-    /// Says what was found out. Without an address, names have none: that is said
-    /// loudly.
-    fn report(self, addresses: &[IpAddr]) {
+    /// Logs the addresses, and reports if there are none or a detected one is of no use.
+    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &AddressReport) {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
-            tracing::error!(
-                plugin,
-                "no address that other hosts can reach was found: set HOSTIP or host_ip; \
-                 until then {lost}"
-            );
+            report.raise(problems::no_host_address(plugin, lost), |problem, hint| {
+                tracing::error!(
+                    plugin,
+                    problem,
+                    hint,
+                    "no address that other hosts can reach was found: set HOSTIP or host_ip; \
+                     until then {lost}"
+                );
+            });
         } else {
             tracing::info!(plugin, ?addresses, "detected host IP");
+            report.retain(NO_HOST_ADDRESS, |_| false);
         }
+        let mut wrong = Vec::new();
+        for &address in addresses.iter().filter(|it| !configured.contains(it)) {
+            let Some(bridge) = portolan_docker::container_bridge(address) else {
+                continue;
+            };
+            let problem = problems::bridge_address(plugin, address, &bridge);
+            wrong.push(problem.subject.clone());
+            report.raise(problem, |problem, hint| {
+                tracing::warn!(
+                    plugin, %address, problem, hint,
+                    "detected host IP: it belongs to the container bridge {bridge}, which other \
+                     hosts cannot reach: set HOSTIP or host_ip"
+                );
+            });
+        }
+        report.retain(WRONG_HOST_ADDRESS, |subject| {
+            wrong.iter().any(|it| it == subject)
+        });
     }
 }
 

@@ -133,3 +133,27 @@ impl World {
 fn start() -> Instant {
     Instant::now()
 }
+
+#[test]
+fn only_the_bridges_of_engines_are_container_bridges() {
+    for name in [
+        "docker0",
+        "docker_gwbridge",
+        "br-0123456789ab",
+        "podman0",
+        "cni-podman12",
+    ] {
+        assert!(is_container_bridge(name), "{name}");
+    }
+    for name in [
+        "br-lan",
+        "br-lan.10",
+        "br0",
+        "br-ex",
+        "br-face",
+        "br-guestnetwork",
+        "vmbr0",
+    ] {
+        assert!(!is_container_bridge(name), "{name}");
+    }
+}

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::Inventory;
 use super::actions::Actions;
-use super::actions::Notice;
+use super::faults::AddressFault;
 use super::teller::Teller;
 use super::teller::points_to;
 use crate::labels;
@@ -56,7 +56,7 @@ impl Inventory {
     }
 
     /// Notes the own addresses of a container whose names point there.
-    pub(super) fn locate(&mut self, id: &Id, networks: Option<&Networks>, actions: &mut Actions) {
+    pub(super) fn locate(&mut self, id: &Id, networks: Option<&Networks>) {
         let (Some(container), Some(networks)) = (self.containers.get_mut(id), networks) else {
             return;
         };
@@ -66,29 +66,26 @@ impl Inventory {
         };
         container.is_address_doubtful = false;
         container.network_host = networks.host().cloned();
-        match records.and_then(Records::network_asked_for) {
-            // One that moves is in none for a moment.
-            Some(network) if !networks.is_empty() => {
-                let was_elsewhere = container.is_elsewhere;
-                container.is_elsewhere = !networks.has(network);
-                if container.is_elsewhere && !was_elsewhere {
-                    actions.notices.push(Notice::BadLabels {
-                        name: Arc::clone(&container.name),
-                        problems: labels::no_network(network, networks),
-                    });
-                }
-            }
-            Some(_) => {}
-            None if container.has_no_rows() => {}
-            None => self.unseen.note(&container.name, networks, wanted),
-        }
         let addresses = networks.addresses(wanted);
+        let asked_for = records.and_then(Records::network_asked_for);
+        if asked_for.is_none() && !container.has_no_rows() {
+            self.unseen.note(id, &container.name, networks, wanted);
+        }
+        let is_shared = networks.host().is_some();
+        let fault = match asked_for {
+            _ if !addresses.is_empty() => None,
+            // One that moves is in none for a moment.
+            _ if networks.is_empty() => is_shared.then_some(AddressFault::UnknownShared),
+            Some(network) if !networks.has(network) => Some(AddressFault::NotInNetwork(
+                labels::no_network(network, networks),
+            )),
+            _ if !networks.has_place(wanted) => None,
+            _ if is_shared => Some(AddressFault::UnknownShared),
+            _ => Some(AddressFault::Unknown),
+        };
+        container.address_fault = fault.map(Box::new);
         if container.addresses.as_deref() == Some(&addresses[..]) {
             return;
-        }
-        if addresses.is_empty() && networks.has_place(wanted) {
-            let name = Arc::clone(&container.name);
-            actions.notices.push(Notice::NoAddress { name });
         }
         container.addresses = Some(addresses.into());
         if let Some(served) = &mut container.served {

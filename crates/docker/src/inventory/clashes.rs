@@ -10,12 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use portolan_proto::Name;
+use portolan_problems::MAX_PER_KIND;
 use portolan_proto::Rdata;
 
-use super::actions::Notice;
-use super::bounds::MAX_REPORTED;
 use super::container::Container;
+use super::faults::Fault;
 use crate::pattern::Derived;
 
 /// How long after a change names are compared: of many changes, once.
@@ -26,8 +25,8 @@ const DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Clashes {
     /// When to compare names.
     due: Option<Instant>,
-    /// Names that have been told of.
-    told: HashSet<Name>,
+    /// The outcome of the last comparison.
+    faults: Vec<Fault>,
 }
 
 /// The containers that have a name.
@@ -50,6 +49,10 @@ impl Clashes {
         self.due.get_or_insert(now + DELAY);
     }
 
+    pub(super) fn faults(&self) -> &[Fault] {
+        &self.faults
+    }
+
     /// When to compare names.
     pub(super) fn due(&self) -> Option<Instant> {
         self.due
@@ -62,12 +65,13 @@ impl Clashes {
         now: Instant,
         derived: &Derived,
         containers: impl Iterator<Item = (&'a Container, &'a [IpAddr])>,
-    ) -> Vec<Notice> {
+    ) {
         if self.due.is_none_or(|due| due > now) {
-            return Vec::new();
+            return;
         }
         self.due = None;
-        let mut notices = Vec::new();
+        self.faults.clear();
+        let mut found = HashSet::new();
         let mut holders = HashMap::new();
         for (container, addresses) in containers {
             let is_active = container.served.as_ref().is_some_and(|it| !it.is_standby);
@@ -91,20 +95,15 @@ impl Clashes {
                 let Some(other) = holders.other.filter(|_| holders.are_apart) else {
                     continue;
                 };
-                if self.told.contains(&name) {
+                if found.len() >= MAX_PER_KIND || !found.insert(name.clone()) {
                     continue;
                 }
-                if self.told.len() >= MAX_REPORTED {
-                    self.told.clear();
-                }
-                self.told.insert(name.clone());
-                notices.push(Notice::Clash {
+                self.faults.push(Fault::Clash {
                     projects: [holders.project.to_string(), other.to_string()],
                     instead: derived.with_project(&name),
                     name,
                 });
             }
         }
-        notices
     }
 }

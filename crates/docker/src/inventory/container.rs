@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use super::actions::Actions;
 use super::actions::Ticket;
+use super::faults::{AddressFault, Fault};
+use super::pending_check::PendingCheck;
 use crate::config::Config;
 use crate::details::Details;
 use crate::model::Health;
@@ -26,6 +28,8 @@ pub(super) struct Container {
     pub(super) health: Health,
     /// Whether its health may be another by now.
     pub(super) is_health_doubtful: bool,
+    /// The health check whose result is awaited.
+    pub(super) pending_check: Option<Box<PendingCheck>>,
     /// What its names amount to, once its labels are known.
     pub(super) records: Option<Records>,
     /// The project that it belongs to, if that tells its names from others.
@@ -44,8 +48,8 @@ pub(super) struct Container {
     pub(super) may_replace: bool,
     /// The container whose network it shares, if they are those.
     pub(super) network_host: Option<Id>,
-    /// Whether it was told that it is not in the network that its label asks for.
-    pub(super) is_elsewhere: bool,
+    /// Why they are missing, if they are.
+    pub(super) address_fault: Option<Box<AddressFault>>,
     /// Its rows in the table.
     pub(super) served: Option<Served>,
     /// Where its inspection stands.
@@ -107,6 +111,9 @@ pub(super) enum Inspection {
     },
 }
 
+/// How many inspections in a row have to fail before that is a fault. They take 3 s.
+const MAX_FAILURES: u32 = 6;
+
 // === impl Container ===
 
 impl Container {
@@ -118,6 +125,7 @@ impl Container {
             is_listed: false,
             health: Health::Unknown,
             is_health_doubtful: false,
+            pending_check: None,
             records: None,
             project: None,
             is_renamed: false,
@@ -127,7 +135,7 @@ impl Container {
             is_address_doubtful: false,
             may_replace: false,
             network_host: None,
-            is_elsewhere: false,
+            address_fault: None,
             served: None,
             inspection: Inspection::Idle,
             generation: 0,
@@ -138,6 +146,7 @@ impl Container {
     /// Its process begins: what its health check said before is void.
     pub(super) fn start(&mut self) {
         self.process = Process::Running;
+        self.pending_check = None;
         self.doubt_address();
         if self.health != Health::Unchecked {
             self.health = Health::Unknown;
@@ -186,6 +195,32 @@ impl Container {
             .is_some_and(|records| !records.has_rows())
     }
 
+    /// Returns what keeps a running container from having the right records, apart from its labels.
+    pub(super) fn fault(&self, id: &Id) -> Option<Fault> {
+        if self.process != Process::Running {
+            return None;
+        }
+        if let Inspection::InFlight { failures, .. } | Inspection::Waiting { failures, .. } =
+            self.inspection
+            && failures >= MAX_FAILURES
+        {
+            let name = Arc::clone(&self.name);
+            return Some(Fault::Inspection { name });
+        }
+        Some(Fault::Address {
+            fault: self.address_fault.as_deref()?.clone(),
+            zone: self
+                .records
+                .as_ref()
+                .filter(|it| it.has_rows())?
+                .names()
+                .iter()
+                .next(),
+            id: Arc::clone(id),
+            name: Arc::clone(&self.name),
+        })
+    }
+
     /// Whether it should be served.
     pub(super) fn is_eligible(&self, config: &Config) -> bool {
         let has_rows = self.records.as_ref().is_some_and(Records::has_rows);
@@ -227,7 +262,12 @@ impl Container {
 
     /// Asks for an inspection if something that matters is not known.
     pub(super) fn ask(&mut self, id: &Id, config: &Config, now: Instant, actions: &mut Actions) {
-        let lacks_health = self.health == Health::Unknown || self.is_health_doubtful;
+        let lacks_health = self.health == Health::Unknown
+            || self.is_health_doubtful
+            || self
+                .pending_check
+                .as_ref()
+                .is_some_and(|check| check.due <= now);
         let is_wanted = match self.process {
             Process::Running => {
                 self.lacks_names(config)

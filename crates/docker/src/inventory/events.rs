@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::Inventory;
 use super::actions::Actions;
+use super::pending_check::PendingCheck;
 use crate::labels;
 use crate::model::Action;
 use crate::model::Event;
@@ -33,7 +34,7 @@ impl Inventory {
             time,
         } = &event;
         let (id, action, time) = (Arc::clone(id), *action, *time);
-        self.mislabeled.handle_event(&id, action);
+        self.mislabeled.handle_event(&event);
         match action {
             Action::Start | Action::Unpause => self.ended.forget(&id),
             Action::Die | Action::Stop | Action::Destroy if self.containers.contains_key(&id) => {
@@ -42,7 +43,7 @@ impl Inventory {
             _ => {}
         }
         match action {
-            Action::Start | Action::Unpause => self.on_running(&event, now, &mut actions),
+            Action::Start | Action::Unpause => self.on_running(&event, now),
             Action::Restart => {
                 // A start has come before; a death may have come in between.
                 let known = self
@@ -54,12 +55,17 @@ impl Inventory {
             }
             Action::Pause => self.on_seen_running(&id, None),
             Action::Health(health) => self.on_seen_running(&id, Some(health)),
+            Action::PodmanHealth(health) => {
+                self.on_seen_running(&id, Some(health));
+                if let Some(container) = self.containers.get_mut(&id)
+                    && self.config.healthy_only
+                {
+                    container.pending_check = Some(Box::new(PendingCheck::new(time, now)));
+                }
+            }
             Action::Die => self.on_gone(&id, Process::Ended),
             Action::Stop => self.on_gone(&id, Process::Stopped),
-            Action::Destroy => {
-                self.on_gone(&id, Process::Removed);
-                self.reported.remove(&id);
-            }
+            Action::Destroy => self.on_gone(&id, Process::Removed),
             Action::Rename => {
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.rename(name.as_deref());
@@ -67,11 +73,14 @@ impl Inventory {
                         container.process == Process::Running || self.config.keeps_stopped;
                     self.touch(&id);
                     if let Some(facts) = event.facts().filter(|_| is_served) {
-                        self.learn(&id, facts, now, &mut actions);
+                        self.learn(&id, facts, now);
                     }
                 }
             }
-            Action::Network => {
+            Action::Network | Action::PodmanNetwork => {
+                // Podman lists a container with the addresses that it shares, and does not say
+                // whose they are.
+                actions.relist = action == Action::PodmanNetwork;
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.doubt_address();
                     container.are_details_doubtful = true;
@@ -99,11 +108,11 @@ impl Inventory {
 
     /// An event says that a container runs from now on. Some engines leave
     /// its labels out: then it is of interest until they are known.
-    fn on_running(&mut self, event: &Event, now: Instant, actions: &mut Actions) {
+    fn on_running(&mut self, event: &Event, now: Instant) {
         let Event { id, labels, .. } = event;
         let name = event.name.as_deref();
         let may_replace = !self.vacant.is_empty();
-        let Some(container) = self.entry(id, name.unwrap_or_default(), actions) else {
+        let Some(container) = self.entry(id, name.unwrap_or_default()) else {
             return;
         };
         if container.process != Process::Running {
@@ -114,7 +123,7 @@ impl Inventory {
         if let Some(facts) = event.facts()
             && labels::has_names(labels, self.config.wanted())
         {
-            self.learn(id, facts, now, actions);
+            self.learn(id, facts, now);
         }
     }
 

@@ -77,18 +77,24 @@ impl Inventory {
                         (Health::Unknown, Health::Unknown) => Health::Healthy,
                         (Health::Unknown, known) | (known, _) => known,
                     };
+                    if let Some(mut check) = container.pending_check.take()
+                        && let Some(due) = check.handle_inspection(observed.checked_at, now)
+                    {
+                        container.pending_check = Some(check);
+                        self.alarms.insert((due, Arc::clone(id)));
+                    }
                 }
                 if container.name.is_empty() {
                     container.rename(Some(&observed.name));
                 }
-                self.learn(id, observed.facts(), now, &mut actions);
+                self.learn(id, observed.facts(), now);
                 if is_current && runs {
                     self.vacate(&observed, now, &mut actions);
-                    self.locate(id, observed.networks.as_ref(), &mut actions);
+                    self.locate(id, observed.networks.as_ref());
                 }
                 // A list under way may have more containers.
                 if self.touched.is_none() {
-                    actions.notices.extend(self.unseen.tell());
+                    self.unseen.review();
                 }
                 if ends_refusals {
                     for id in refused(&self.containers).cloned().collect::<Vec<Id>>() {

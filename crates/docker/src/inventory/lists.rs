@@ -31,6 +31,7 @@ impl Inventory {
             actions.relist = true;
             return actions;
         }
+        self.first_ignored = None;
         let is_followed = |id: &str| self.containers.contains_key(id);
         self.mislabeled
             .doubt(|id| touched.contains(id), is_followed);
@@ -41,7 +42,7 @@ impl Inventory {
             let is_wanted = with_stopped || observed.is_alive();
             if is_wanted && !touched.contains(&observed.id) {
                 self.vacate(observed, now, &mut actions);
-                self.on_listed(observed, now, &mut actions);
+                self.on_listed(observed, now);
                 let runs = observed.process == Process::Running;
                 self.mislabeled.set_running(&observed.id, runs);
             }
@@ -59,7 +60,7 @@ impl Inventory {
         for id in followed.collect::<Vec<Id>>() {
             self.settle(&id, now, &mut actions);
         }
-        actions.notices.extend(self.unseen.tell());
+        self.unseen.review();
         actions
     }
 
@@ -69,13 +70,13 @@ impl Inventory {
     }
 
     /// A list shows that a container runs or is about to.
-    fn on_listed(&mut self, observed: &Observed, now: Instant, actions: &mut Actions) {
+    fn on_listed(&mut self, observed: &Observed, now: Instant) {
         let id = &observed.id;
         let has_names = labels::has_names(&observed.labels, self.config.wanted());
         if !self.containers.contains_key(id) && !has_names {
             return;
         }
-        let Some(container) = self.entry(id, &observed.name, actions) else {
+        let Some(container) = self.entry(id, &observed.name) else {
             return;
         };
         if container.process != Process::Running {
@@ -91,10 +92,10 @@ impl Inventory {
         container.last_event = 0;
         // A list does not tell the networks that are those of another container.
         container.is_address_doubtful |= observed.networks.is_none();
-        self.learn(id, observed.facts(), now, actions);
+        self.learn(id, observed.facts(), now);
         // Others have no address.
         if observed.process == Process::Running {
-            self.locate(id, observed.networks.as_ref(), actions);
+            self.locate(id, observed.networks.as_ref());
         }
     }
 }

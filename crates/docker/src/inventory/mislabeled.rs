@@ -4,11 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::model::Action;
+use super::faults::{Fault, LabelFaults};
+use crate::model::{Action, Event, Id, Kind};
 
-/// Containers with labels that cannot be used, by id, and whether each runs.
+/// Containers with labels that cannot be used, by id.
 #[derive(Debug, Default)]
-pub(super) struct Mislabeled(BTreeMap<Arc<str>, bool>);
+pub(super) struct Mislabeled(BTreeMap<Id, Entry>);
+
+#[derive(Debug)]
+struct Entry {
+    name: Arc<str>,
+    runs: bool,
+    faults: Arc<LabelFaults>,
+}
 
 /// How many are remembered.
 const MAX_MISLABELED: usize = 4_096;
@@ -16,33 +24,55 @@ const MAX_MISLABELED: usize = 4_096;
 // === impl Mislabeled ===
 
 impl Mislabeled {
-    /// How many of them run.
+    /// Counts the running containers that have ignored labels.
     pub(super) fn count(&self) -> usize {
-        self.0.values().filter(|runs| **runs).count()
+        let counts = |entry: &&Entry| entry.runs && entry.faults.ignored.count > 0;
+        self.0.values().filter(counts).count()
+    }
+
+    /// Returns a fault for each running container.
+    pub(super) fn faults(&self) -> impl Iterator<Item = Fault> {
+        let running = self.0.iter().filter(|(_, entry)| entry.runs);
+        running.map(|(id, entry)| Fault::Labels {
+            kind: Kind::Container,
+            id: Arc::clone(id),
+            name: Arc::clone(&entry.name),
+            faults: Arc::clone(&entry.faults),
+        })
     }
 
     /// Notes what has come of reading the labels of a container.
-    pub(super) fn note(&mut self, id: &Arc<str>, is_mislabeled: bool, runs: bool) {
-        if !is_mislabeled {
-            self.0.remove(id);
-        } else if self.0.len() < MAX_MISLABELED {
-            self.0.insert(Arc::clone(id), runs);
+    pub(super) fn note(
+        &mut self,
+        id: &Id,
+        name: &Arc<str>,
+        faults: Option<Arc<LabelFaults>>,
+        runs: bool,
+    ) {
+        self.0.remove(id);
+        if let Some(faults) = faults.filter(|_| self.0.len() < MAX_MISLABELED) {
+            let name = Arc::clone(name);
+            self.0.insert(Arc::clone(id), Entry { name, runs, faults });
         }
     }
 
     /// Takes an event.
-    pub(super) fn handle_event(&mut self, id: &str, action: Action) {
-        match action {
-            Action::Start => self.set_running(id, true),
-            Action::Die | Action::Stop | Action::Destroy => self.set_running(id, false),
+    pub(super) fn handle_event(&mut self, event: &Event) {
+        let Some(entry) = self.0.get_mut(&event.id) else {
+            return;
+        };
+        match (event.action, &event.name) {
+            (Action::Start, _) => entry.runs = true,
+            (Action::Die | Action::Stop | Action::Destroy, _) => entry.runs = false,
+            (Action::Rename, Some(name)) => entry.name = name.as_str().into(),
             _ => {}
         }
     }
 
     /// Notes whether a container runs.
     pub(super) fn set_running(&mut self, id: &str, runs: bool) {
-        if let Some(known) = self.0.get_mut(id) {
-            *known = runs;
+        if let Some(entry) = self.0.get_mut(id) {
+            entry.runs = runs;
         }
     }
 
@@ -53,9 +83,9 @@ impl Mislabeled {
         is_touched: impl Fn(&str) -> bool,
         is_followed: impl Fn(&str) -> bool,
     ) {
-        self.0.retain(|id, runs| {
-            *runs &= is_touched(id);
-            *runs || is_followed(id)
+        self.0.retain(|id, entry| {
+            entry.runs &= is_touched(id);
+            entry.runs || is_followed(id)
         });
     }
 }

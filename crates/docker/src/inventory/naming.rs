@@ -4,11 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::Inventory;
-use super::actions::Actions;
-use super::actions::complaints;
 use super::bounds::MAX_LINGER;
-use super::bounds::MAX_REPORTED;
 use super::container::Former;
+use super::faults::LabelFaults;
 use crate::labels;
 use crate::model::Facts;
 use crate::model::Id;
@@ -20,7 +18,7 @@ use crate::records::Records;
 impl Inventory {
     /// Reads what a container asks for, unless that is known. Its labels never change;
     /// its name may.
-    pub(super) fn learn(&mut self, id: &Id, facts: Facts<'_>, now: Instant, actions: &mut Actions) {
+    pub(super) fn learn(&mut self, id: &Id, facts: Facts<'_>, now: Instant) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
@@ -60,14 +58,7 @@ impl Inventory {
             }
         }
         let runs = container.process == Process::Running;
-        self.mislabeled.note(id, request.problems.count > 0, runs);
-        let notices = complaints(&container.name, request);
-        if !notices.is_empty() && !self.reported.contains(id) {
-            if self.reported.len() >= MAX_REPORTED {
-                self.reported.clear();
-            }
-            self.reported.insert(Arc::clone(id));
-            actions.notices.extend(notices);
-        }
+        let faults = LabelFaults::of(request);
+        self.mislabeled.note(id, &container.name, faults, runs);
     }
 }

@@ -12,8 +12,8 @@ use std::time::Instant;
 
 use super::actions::Actions;
 use super::actions::Notice;
-use super::actions::complaints;
 use super::bounds::MAX_LINGER;
+use super::faults::{Fault, LabelFaults};
 use super::teller::Teller;
 use crate::config::Config;
 use crate::labels;
@@ -33,8 +33,8 @@ pub(super) struct Services {
     served: BTreeMap<Id, Served>,
     /// Those that were bound to nodes when they last had tasks: only tasks tell the network.
     bound: BTreeSet<Id>,
-    /// What was wrong in the last list, so that it is reported once.
-    reported: BTreeMap<Id, Vec<Notice>>,
+    /// What was wrong in the last list.
+    faults: Vec<Fault>,
     /// How many that run have labels that cannot be used.
     mislabeled_count: usize,
 }
@@ -66,7 +66,7 @@ impl Services {
             config: config.for_services(),
             served: BTreeMap::new(),
             bound: BTreeSet::new(),
-            reported: BTreeMap::new(),
+            faults: Vec::new(),
             mislabeled_count: 0,
         }
     }
@@ -80,7 +80,7 @@ impl Services {
     ) -> Actions {
         let mut actions = Actions::default();
         let mut before = std::mem::take(&mut self.served);
-        let reported = std::mem::take(&mut self.reported);
+        self.faults.clear();
         let bound = std::mem::take(&mut self.bound);
         self.mislabeled_count = 0;
         for service in list.iter().take(MAX_SERVICES) {
@@ -104,13 +104,10 @@ impl Services {
         }
         if let Some(Service { observed, .. }) = list.get(MAX_SERVICES) {
             let name = observed.name.as_str().into();
-            self.reported
-                .insert(Arc::clone(&observed.id), vec![Notice::TooMany { name }]);
-        }
-        for (id, notices) in &self.reported {
-            for notice in notices.iter().filter(|_| reported.get(id) != Some(notices)) {
-                report(notice.clone(), &mut actions);
-            }
+            self.faults.push(Fault::TooMany {
+                kind: Kind::Service,
+                name,
+            });
         }
         for (id, mut served) in before {
             let until = *served
@@ -172,6 +169,10 @@ impl Services {
             .sum()
     }
 
+    pub(super) fn faults(&self) -> &[Fault] {
+        &self.faults
+    }
+
     /// How many services that run have labels that cannot be used.
     pub(super) fn mislabeled_count(&self) -> usize {
         self.mislabeled_count
@@ -190,11 +191,13 @@ impl Services {
         let is_kept = self.config.keeps_stopped && networks.is_none() && !follows_nodes;
 
         self.mislabeled_count += usize::from(request.problems.count > 0 && !is_standby);
-        let notices = complaints(&name, request);
-        if !notices.is_empty() {
-            self.reported
-                .insert(Arc::clone(&service.observed.id), notices);
-        }
+        let faults = LabelFaults::of(request).filter(|_| !is_standby);
+        self.faults.extend(faults.map(|faults| Fault::Labels {
+            kind: Kind::Service,
+            id: Arc::clone(&service.observed.id),
+            name: Arc::clone(&name),
+            faults,
+        }));
         let is_served = records.has_rows() && (!is_standby || is_kept);
         is_served.then_some(Served {
             name,

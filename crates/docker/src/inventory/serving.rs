@@ -58,8 +58,15 @@ impl Inventory {
         let is_over = container.has_no_rows() && !self.config.needs_details();
         if container.served.is_none() && (!matters || is_over && !container.may_replace) {
             self.containers.remove(id);
+            self.troubled.remove(id);
+            self.unseen.forget(id);
+            return;
+        }
+        container.ask(id, &self.config, now, actions);
+        if container.fault(id).is_some() {
+            self.troubled.insert(Arc::clone(id));
         } else {
-            container.ask(id, &self.config, now, actions);
+            self.troubled.remove(id);
         }
     }
 

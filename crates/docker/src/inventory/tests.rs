@@ -521,21 +521,6 @@ fn a_health_check_without_a_result_leads_to_an_inspection_and_changes_nothing() 
 }
 
 #[test]
-fn bad_labels_are_reported_once_a_container() {
-    let mut world = World::new(|_| {});
-    let mut reports = 0;
-    for _ in 0..3 {
-        let actions = world.event(started("c1", "good.example b\u{7}d *"));
-        reports += actions.notices.iter().filter(|n| is_report(n)).count();
-        world.event(event("c1", Action::Die));
-        world.pass(5_000);
-        let actions = world.list(&[]);
-        reports += actions.notices.iter().filter(|n| is_report(n)).count();
-    }
-    assert_eq!(reports, 1);
-}
-
-#[test]
 fn what_was_asked_of_a_lost_connection_is_asked_again() {
     let mut world = World::new(|_| {});
     assert_eq!(world.event(event("c1", Action::Start)).inspect.len(), 1);
@@ -766,6 +751,7 @@ fn observed(id: &str, names: &str) -> Observed {
         labels: labels(names),
         image: String::new(),
         details: None,
+        checked_at: None,
         networks: None,
         process: Process::Running,
         health: Health::Unknown,
@@ -801,10 +787,6 @@ fn labels(names: &str) -> Labels {
         return Labels::new();
     }
     Labels::from([("coredns.host.name".to_owned(), names.to_owned())])
-}
-
-fn is_report(notice: &Notice) -> bool {
-    matches!(notice, Notice::BadLabels { .. })
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -861,17 +843,21 @@ fn variables_are_asked_for_once_and_hold_up_no_other_name() {
 }
 
 #[test]
-fn an_alias_that_was_hardly_meant_is_told_of_once() {
+fn an_alias_that_was_hardly_meant_is_a_fault_while_its_container_runs() {
     let mut world = World::new(|_| {});
     let mut start = started("c1", "web.example");
     let target = "containers".to_owned();
     start.labels.insert(crate::TARGET_LABEL.to_owned(), target);
-    let told = world.event(start.clone()).notices;
-    let is_it = |notice: &Notice| matches!(notice, Notice::Misspelt { .. });
-    assert!(told.iter().any(is_it), "{told:?}");
+    world.event(start.clone());
+    let faults = world.inventory.faults();
+    assert!(
+        matches!(faults.first(), Some(Fault::Labels { faults, .. }) if faults.misspelt.is_some())
+    );
     world.event(event("c1", Action::Die));
+    assert!(world.inventory.faults().is_empty());
     world.pass(5_000);
-    assert!(!world.event(start).notices.iter().any(is_it));
+    world.event(start);
+    assert_eq!(world.inventory.faults(), faults);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
@@ -909,7 +895,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     let asked = world.event(event("c1", Action::Network));
     let found = world.inspected(&asked.inspect[0], in_lan(None));
     assert_eq!(data(&found), ["A(192.0.2.1)"]);
-    assert_eq!(found.notices, []);
+    assert!(world.inventory.faults().is_empty());
     // A stopped container has none, which is nothing to tell of.
     let died = world.event(event("c1", Action::Die));
     let exited = Inspected::Found(Observed {
@@ -918,14 +904,14 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
         ..observed("c1", "web.example")
     });
     let found = world.inspected(&died.inspect[0], exited);
-    assert_eq!((found.notices, found.changes), (vec![], vec![]));
+    assert!(found.changes.is_empty() && world.inventory.faults().is_empty());
     let asked = world.event(started("c1", "web.example"));
     world.inspected(&asked.inspect[0], in_lan(None));
-    // An address that the engine does not know is told of once.
-    for (address, notices) in [(Some("192.0.2.8"), 0), (Some(""), 1), (Some(""), 0)] {
+    // An address that the engine does not know is a fault while that lasts.
+    for (address, faults) in [(Some(""), 1), (Some(""), 1), (Some("192.0.2.8"), 0)] {
         let asked = world.event(event("c1", Action::Network));
-        let found = world.inspected(&asked.inspect[0], in_lan(address));
-        assert_eq!(found.notices.len(), notices, "{address:?}");
+        world.inspected(&asked.inspect[0], in_lan(address));
+        assert_eq!(world.inventory.faults().len(), faults, "{address:?}");
     }
 }
 

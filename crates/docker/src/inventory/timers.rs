@@ -42,8 +42,7 @@ impl Inventory {
                     records.map(|records| points_to(records, own, &self.config, &self.host_ips));
                 (&**container, addresses.unwrap_or_default())
             });
-            let clashes = self.clashes.find(now, derived, containers);
-            actions.notices.extend(clashes);
+            self.clashes.find(now, derived, containers);
         }
         actions
     }

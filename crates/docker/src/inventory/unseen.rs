@@ -5,17 +5,20 @@
 
 use std::sync::Arc;
 
-use super::actions::Notice;
+use super::faults::Fault;
+use crate::model::Id;
 use crate::network::Networks;
 use crate::shown::shown_all;
 
 /// The networks that no container has been in.
 #[derive(Debug, Default)]
 pub(super) struct Unseen {
-    /// Their names, as configured; none any more once they have been told of.
+    /// Their names, as configured.
     networks: Vec<String>,
     /// A container that is in other networks alone, and those, fit for a log.
-    example: Option<(Arc<str>, String)>,
+    example: Option<(Id, Arc<str>, String)>,
+    /// The outcome of the last review.
+    fault: Option<Fault>,
 }
 
 // === impl Unseen ===
@@ -26,34 +29,54 @@ impl Unseen {
         Self {
             networks: wanted.unwrap_or_default().to_vec(),
             example: None,
+            fault: None,
         }
     }
 
     /// Notes the networks of a container whose names are to point into one of those
     /// `wanted`.
-    pub(super) fn note(&mut self, name: &Arc<str>, networks: &Networks, wanted: &[String]) {
+    pub(super) fn note(
+        &mut self,
+        id: &Id,
+        name: &Arc<str>,
+        networks: &Networks,
+        wanted: &[String],
+    ) {
         if self.networks.is_empty() {
             return;
         }
         self.networks.retain(|network| !networks.has(network));
         let has_other = !wanted.is_empty() && networks.has_place(&[]);
         let is_elsewhere = has_other && !wanted.iter().any(|it| networks.has(it));
-        if is_elsewhere && self.example.is_none() {
-            self.example = Some((Arc::clone(name), networks.shown()));
+        if !is_elsewhere {
+            self.forget(id);
+        } else if self.example.is_none() {
+            self.example = Some((Arc::clone(id), Arc::clone(name), networks.shown()));
         }
     }
 
-    /// What is to be told, now that all containers have been seen.
-    pub(super) fn tell(&mut self) -> Option<Notice> {
-        if self.networks.is_empty() {
-            return None;
+    /// Stops using a container as the example.
+    pub(super) fn forget(&mut self, id: &Id) {
+        if self
+            .example
+            .take_if(|(example, ..)| example == id)
+            .is_some()
+        {
+            self.fault = None;
         }
-        let (name, networks) = self.example.take()?;
-        let wanted = std::mem::take(&mut self.networks);
-        Some(Notice::UnknownNetwork {
-            wanted: shown_all(wanted.iter().map(String::as_str)),
+    }
+
+    /// Decides whether there is a fault, now that all containers have been seen.
+    pub(super) fn review(&mut self) {
+        let example = self.example.clone().filter(|_| !self.networks.is_empty());
+        self.fault = example.map(|(_, name, networks)| Fault::UnknownNetwork {
+            wanted: shown_all(self.networks.iter().map(String::as_str)),
             name,
             networks,
-        })
+        });
+    }
+
+    pub(super) fn fault(&self) -> Option<&Fault> {
+        self.fault.as_ref()
     }
 }

@@ -15,7 +15,7 @@ const MISTAKES: usize = 4;
 const MAX_WORD: usize = 16;
 
 /// A target that is nearly one of our words.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Misspelt {
     /// As it was written.
     pub(crate) word: String,

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::shown::shown;
 
 /// What was ignored in the labels of a container.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Problems {
     /// How many texts.
     pub(crate) count: u64,

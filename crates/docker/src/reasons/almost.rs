@@ -173,6 +173,7 @@ mod tests {
                 labels: Labels::from([(key.to_owned(), text.to_owned())]),
                 image: String::new(),
                 details: None,
+                checked_at: None,
                 networks: None,
                 process: Process::Running,
                 health: Health::Unknown,

@@ -20,8 +20,6 @@ pub(super) struct Inspections {
     pending: FuturesUnordered<BoxFuture<'static, Inspection>>,
     /// Those that wait for their turn, one a container at most.
     waiting: BTreeMap<Id, Ticket>,
-    /// Whether it was told that they are refused.
-    pub(super) is_refusal_told: bool,
 }
 
 /// An inspection that is done.
@@ -39,7 +37,6 @@ impl Inspections {
             client,
             pending: FuturesUnordered::new(),
             waiting: BTreeMap::new(),
-            is_refusal_told: false,
         }
     }
 

@@ -5,6 +5,7 @@ use super::service_lists::ServiceLists;
 use crate::clock::now;
 use crate::error::Error;
 use crate::inventory::Actions;
+use crate::problems::{self, PLUGIN, SWARM_FAILS};
 use crate::swarm::Service;
 use crate::watcher::End;
 use crate::watcher::Watcher;
@@ -32,9 +33,8 @@ impl Watcher {
         } else {
             self.outlet.count_error();
         }
-        if lists.handle_outcome(outcome, !actions.changes.is_empty(), now()) {
-            self.report(outcome, error.as_ref());
-        }
+        let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
+        self.report(error.as_ref(), is_new);
         if is_known && let Some(due) = self.inventory.services_due() {
             lists.list_by(due);
         }
@@ -47,20 +47,26 @@ impl Watcher {
         Ok(actions)
     }
 
-    /// Logs an outcome.
-    fn report(&self, outcome: Outcome, error: Option<&Error>) {
-        let (plugin, endpoint) = ("docker-cluster", &self.config.endpoint);
-        match (outcome, error) {
-            (_, None) => tracing::info!(plugin, %endpoint, "following the services of the swarm"),
-            (Outcome::NoManager, _) => tracing::info!(plugin, %endpoint,
-                "the engine is no swarm manager and knows no services, asking again each minute"),
-            (_, Some(error)) => {
-                let hint = "let the proxy pass /services, /tasks and /nodes, or remove 'swarm': \
-                            publishers and zone transfers wait for the first list";
-                let hint = (outcome == Outcome::Barred).then_some(hint);
-                tracing::warn!(plugin, %endpoint, %error, hint,
-                    "cannot list the services of the swarm, keeping what is known");
+    /// Reports the outcome of a list. `is_new` says that it differs from the last one.
+    fn report(&self, error: Option<&Error>, is_new: bool) {
+        let (plugin, endpoint) = (PLUGIN, &self.config.endpoint);
+        match error {
+            Some(error) if !error.is_no_manager() => {
+                let problem = problems::swarm_fails(endpoint, error);
+                self.reporter.raise_with(problem, |problem| {
+                    tracing::warn!(
+                        plugin, %endpoint, %error, problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "cannot list the services of the swarm, keeping what is known"
+                    );
+                });
+                return;
             }
+            _ if !is_new => {}
+            Some(_) => tracing::info!(plugin, %endpoint,
+                "the engine is no swarm manager and knows no services, asking again each minute"),
+            None => tracing::info!(plugin, %endpoint, "following the services of the swarm"),
         }
+        self.reporter.retain(SWARM_FAILS, |_| false);
     }
 }

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 use portolan_docker as docker;
 use tokio::sync::watch;
 
+use super::super::host_ips::{AddressReport, problems};
+use super::PLUGIN;
+
 /// Warns if an address that was found out is that of a container, once an engine
 /// has shown its containers. It is served all the same: whoever runs there may
 /// know better.
@@ -12,6 +15,7 @@ pub(super) async fn warn(
     mut found: watch::Receiver<Vec<IpAddr>>,
     engine: docker::Endpoint,
     mut sync: watch::Receiver<docker::SyncState>,
+    report: AddressReport,
 ) {
     let is_synced = |state: &docker::SyncState| *state == docker::SyncState::Synced;
     if sync.wait_for(is_synced).await.is_err() {
@@ -19,17 +23,24 @@ pub(super) async fn warn(
     }
     loop {
         let addresses = found.borrow_and_update().clone();
+        let mut wrong = Vec::new();
         for address in addresses {
-            if let Some(container) = docker::container_with(&engine, address).await {
+            let Some(container) = docker::container_with(&engine, address).await else {
+                continue;
+            };
+            let problem = problems::container_address(PLUGIN, address);
+            wrong.push(problem.subject.clone());
+            report.raise(problem, |problem, hint| {
                 tracing::warn!(
-                    plugin = "docker-cluster",
-                    %address,
-                    container,
+                    plugin = PLUGIN, %address, container, problem, hint,
                     "detected host IP: it looks like the address of this container, which other \
                      hosts cannot reach: use host networking, or set HOSTIP or host_ip"
                 );
-            }
+            });
         }
+        report.retain(problems::WRONG_HOST_ADDRESS, |subject| {
+            wrong.iter().any(|it| it == subject)
+        });
         if found.changed().await.is_err() {
             return;
         }

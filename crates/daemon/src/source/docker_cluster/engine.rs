@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::super::context::Context;
 use super::super::directive::Load;
+use super::super::host_ips::AddressReport;
 use super::super::tellers::Engine;
 use super::{container_address, names};
 
@@ -63,6 +64,7 @@ pub(super) fn follow(
         prober: Some(context.parts.prober.clone()),
         ..config
     };
+    let report = AddressReport::new(config.own_networks.is_none());
     let failing = config.failing.subscribe();
     let engine = docker::DockerTask::spawn(
         config,
@@ -73,7 +75,7 @@ pub(super) fn follow(
     );
     if detects_host {
         let found = context.parts.network.addresses();
-        let check = container_address::warn(found, endpoint, engine.ready.clone());
+        let check = container_address::warn(found, endpoint, engine.ready.clone(), report);
         tasks.spawn(stop.clone().run_until_cancelled_owned(check));
     }
     let (over, is_over) = watch::channel(false);

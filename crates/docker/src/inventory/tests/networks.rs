@@ -22,42 +22,49 @@ fn a_network_of_compose_is_found_by_the_name_in_the_compose_file() {
 }
 
 #[test]
-fn a_label_with_a_network_that_the_container_is_not_in_is_told_of_once() {
+fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
     let mut world = World::new(|_| {});
-    let container = in_networks("c1", Some("container:nonet"), &["shop_default", "shop_lan"]);
-    let told = world.listed(std::slice::from_ref(&container)).notices;
-    let told: Vec<&Notice> = told.iter().filter(|notice| is_report(notice)).collect();
-    let [Notice::BadLabels { name, problems }] = told[..] else {
-        panic!("{told:?}");
+    let container = |networks| in_networks("c1", Some("container:nonet"), networks);
+    world.listed(&[container(&["shop_default", "shop_lan"])]);
+    let faults = Vec::from_iter(world.inventory.faults());
+    let [
+        Fault::Address {
+            name,
+            fault: AddressFault::NotInNetwork(problems),
+            ..
+        },
+    ] = &faults[..]
+    else {
+        panic!("{faults:?}");
     };
     assert_eq!((&**name, problems.count), ("name-c1", 1));
     assert_eq!(
         problems.shown,
         ["portolan.target = \"container:nonet\": its networks are shop_default, shop_lan"]
     );
-    assert_eq!(world.listed(&[container]).notices, []);
+    world.listed(&[container(&["nonet"])]);
+    assert!(world.inventory.faults().is_empty());
 }
 
 #[test]
-fn a_network_that_no_container_is_in_is_told_of_once() {
+fn a_network_is_a_fault_until_a_container_is_in_it() {
     let wanted = ["lan", "iott"].map(str::to_owned);
     let mut world = World::new(|config| config.own_networks = Some(wanted.to_vec()));
-    let is_told = |actions: &Actions| {
-        let is_it = |notice: &&Notice| matches!(notice, Notice::UnknownNetwork { .. });
-        actions.notices.iter().find(is_it).cloned()
-    };
     let in_lan = in_networks("c1", None, &["shop_lan"]);
-    let in_host = in_networks("c2", None, &["host"]);
-    assert_eq!(is_told(&world.listed(&[in_lan.clone(), in_host])), None);
+    world.listed(&[in_lan.clone(), in_networks("c2", None, &["host"])]);
+    assert!(world.inventory.faults().is_empty());
     let in_iot = in_networks("c3", None, &["shop_iot"]);
-    let expected = Notice::UnknownNetwork {
+    let expected = Fault::UnknownNetwork {
         wanted: "iott".to_owned(),
         name: Arc::from("name-c3"),
         networks: "shop_iot".to_owned(),
     };
-    let listed = world.listed(&[in_iot.clone(), in_lan.clone()]);
-    assert_eq!(is_told(&listed), Some(expected));
-    assert_eq!(is_told(&world.listed(&[in_iot, in_lan])), None);
+    for _ in 0..2 {
+        world.listed(&[in_iot.clone(), in_lan.clone()]);
+        assert_eq!(world.inventory.faults(), [expected.clone()].into());
+    }
+    world.listed(&[in_iot, in_networks("c4", None, &["iott"])]);
+    assert!(world.inventory.faults().is_empty());
 }
 
 #[test]
@@ -65,8 +72,7 @@ fn containers_may_be_in_other_networks_than_those_that_names_point_to() {
     let mut world = World::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
     let elsewhere = in_networks("c1", None, &["bridge"]);
     let listed = world.listed(&[elsewhere, in_networks("c2", None, &["lan"])]);
-    let is_start = |notice: &Notice| matches!(notice, Notice::Started { .. });
-    assert!(listed.notices.iter().all(is_start), "{:?}", listed.notices);
+    assert!(world.inventory.faults().is_empty());
     assert_eq!(data(&listed), ["A(192.0.2.1)", "A(192.0.2.10)"]);
 }
 

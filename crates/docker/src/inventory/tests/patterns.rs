@@ -145,17 +145,17 @@ fn services_of_two_projects_with_one_name_and_two_addresses_are_told_of_once() {
         ("c1", "shop", "host", 0),
         ("c2", "blog", "host", 0),
         ("c3", "shop", "192.0.2.7", 1),
-        ("c4", "wiki", "192.0.2.8", 0),
+        ("c4", "wiki", "192.0.2.8", 1),
     ] {
         let start = service(id, project, target);
         world.inventory.handle_event(start, world.now);
         world.now += Duration::from_secs(1);
-        let notices = world.inventory.handle_timeout(world.now).notices;
-        assert_eq!(notices.len(), expected, "{id}: {notices:?}");
-        told.extend(notices);
+        world.inventory.handle_timeout(world.now);
+        told = Vec::from_iter(world.inventory.faults());
+        assert_eq!(told.len(), expected, "{id}: {told:?}");
     }
     let [
-        Notice::Clash {
+        Fault::Clash {
             name,
             projects,
             instead,

@@ -1,0 +1,38 @@
+//! The problems of a host address that was detected instead of configured.
+
+use std::net::IpAddr;
+
+use portolan_problems::{Kind, Problem};
+
+pub(super) const NO_HOST_ADDRESS: Kind = Kind::critical("no_host_address");
+pub(in crate::source) const WRONG_HOST_ADDRESS: Kind = Kind::critical("wrong_host_address");
+
+/// Describes a missing address. `effect` is a clause that says what `plugin` lacks without it.
+pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
+    let title = format!("{plugin} cannot detect the address of this host.");
+    Problem::new(NO_HOST_ADDRESS, plugin, title)
+        .with_detail(format!(
+            "No default route has a source address that other hosts can reach, so {effect}."
+        ))
+        .with_remedy("Set HOSTIP or host_ip to the address of this host, or bring the network up.")
+        .with_plugin(plugin)
+}
+
+pub(super) fn bridge_address(plugin: &'static str, address: IpAddr, bridge: &str) -> Problem {
+    let title = format!("Names point to {address}, the address of the container bridge {bridge}.");
+    wrong_address(plugin, address, title)
+        .with_remedy("Set HOSTIP or host_ip to the address of this host in the LAN.")
+}
+
+pub(in crate::source) fn container_address(plugin: &'static str, address: IpAddr) -> Problem {
+    let title = format!("Names point to {address}, the address of this server's own container.");
+    wrong_address(plugin, address, title).with_remedy(
+        "Set HOSTIP or host_ip to the address of the host in the LAN, or use the host network.",
+    )
+}
+
+fn wrong_address(plugin: &'static str, address: IpAddr, title: String) -> Problem {
+    Problem::new(WRONG_HOST_ADDRESS, address.to_string(), title)
+        .with_detail("The address was detected automatically, and other hosts cannot reach it.")
+        .with_plugin(plugin)
+}

@@ -1,0 +1,77 @@
+//! Waits for the result of a health check that Podman has announced.
+//!
+//! Podman 4.3 sends `health_status` when a check begins, with the status from before it, and
+//! sends nothing when the check ends. So the container is inspected until its health log has the
+//! result.
+
+use std::time::{Duration, Instant};
+
+/// How long a result is waited for: twice the default timeout of a check.
+const MAX_WAIT: Duration = Duration::from_mins(1);
+
+const SHORTEST_DELAY: Duration = Duration::from_millis(200);
+
+const LONGEST_DELAY: Duration = Duration::from_secs(2);
+
+/// How long before its event a check may have ended, in nanoseconds. This keeps an engine that
+/// sends the event after the check from being polled.
+const EVENT_LAG: i64 = 500_000_000;
+
+/// A health check whose result has not been seen yet.
+#[derive(Debug)]
+pub(super) struct PendingCheck {
+    /// The time of the event, in nanoseconds since 1970 on the engine's clock.
+    announced: i64,
+    since: Instant,
+    /// When to inspect the container.
+    pub(super) due: Instant,
+}
+
+// === impl PendingCheck ===
+
+impl PendingCheck {
+    pub(super) fn new(announced: i64, now: Instant) -> Self {
+        Self {
+            announced,
+            since: now,
+            due: now,
+        }
+    }
+
+    /// Takes the end of the latest check in an inspection. Returns the time of the next
+    /// inspection, or `None` if the wait is over.
+    pub(super) fn handle_inspection(
+        &mut self,
+        checked_at: Option<i64>,
+        now: Instant,
+    ) -> Option<Instant> {
+        let waited = now.saturating_duration_since(self.since);
+        let has_ended =
+            checked_at.is_some_and(|end| end.saturating_add(EVENT_LAG) >= self.announced);
+        self.due = now + (waited / 2).clamp(SHORTEST_DELAY, LONGEST_DELAY);
+        (!has_ended && waited < MAX_WAIT).then_some(self.due)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::now;
+
+    const SECOND: i64 = 1_000_000_000;
+
+    #[test]
+    fn the_wait_ends_with_the_result_or_after_a_minute() {
+        let start = now();
+        let mut check = PendingCheck::new(100 * SECOND, start);
+        assert!(check.handle_inspection(Some(99 * SECOND), start).is_some());
+        assert!(
+            check
+                .handle_inspection(Some(100 * SECOND - 1), start)
+                .is_none()
+        );
+        assert!(check.handle_inspection(Some(102 * SECOND), start).is_none());
+        let polls = std::iter::successors(Some(start), |at| check.handle_inspection(None, *at));
+        assert!((30..40).contains(&polls.count()));
+    }
+}

@@ -1,0 +1,252 @@
+//! The problems of engines and their containers.
+
+mod cause;
+
+use std::net::IpAddr;
+
+use portolan_check::Probe;
+use portolan_problems::{Kind, Problem};
+use portolan_proto::Name;
+
+pub(crate) use self::cause::Cause;
+use crate::endpoint::Endpoint;
+use crate::error::Error;
+use crate::inventory::{AddressFault, Fault, LabelFaults};
+use crate::labels::Misspelt;
+use crate::model;
+use crate::reach::Refusal;
+use crate::shown::shown;
+
+/// The directive that these problems belong to.
+pub(crate) const PLUGIN: &str = "docker-cluster";
+
+pub(crate) const DOCKER_AWAY: Kind = Kind::critical("docker_away");
+pub(crate) const INSPECTION_FAILS: Kind = Kind::warning("inspection_fails");
+pub(crate) const SWARM_FAILS: Kind = Kind::warning("swarm_fails");
+pub(crate) const TARGET_DOWN: Kind = Kind::warning("target_down");
+const TOO_MANY_CONTAINERS: Kind = Kind::warning("too_many_containers");
+const BAD_LABELS: Kind = Kind::notice("bad_labels");
+pub(crate) const NO_CONTAINER_ADDRESS: Kind = Kind::notice("no_container_address");
+pub(crate) const CHECK_SKIPPED: Kind = Kind::notice("check_skipped");
+const AMBIGUOUS_NAME: Kind = Kind::notice("ambiguous_name");
+// A network may be empty for a while, and other containers may be meant to point to the host.
+const UNUSED_NETWORK: Kind = Kind::info("unused_network");
+
+pub(crate) fn docker_away(
+    endpoint: &Endpoint,
+    error: &Error,
+    cause: Cause,
+    was_synced: bool,
+) -> Problem {
+    let effect = match was_synced {
+        true => "The last known records are served, and changes are not seen.",
+        false => "Its containers have no names.",
+    };
+    let title = format!("Cannot get the containers from Docker at {endpoint}.");
+    new(DOCKER_AWAY, endpoint.to_string(), title)
+        .with_detail(format!("{effect} {}", last_error(error)))
+        .with_remedy(cause.remedy())
+}
+
+pub(crate) fn inspections_refused(endpoint: &Endpoint) -> Problem {
+    let title = format!("Docker at {endpoint} refuses to inspect containers.");
+    new(INSPECTION_FAILS, endpoint.to_string(), title)
+        .with_detail(
+            "The response is HTTP 403. Names that depend on a container's variables, host name, \
+             aliases or health are not served.",
+        )
+        .with_remedy("Configure the socket proxy to allow GET requests for /containers/ID/json.")
+}
+
+pub(crate) fn swarm_fails(endpoint: &Endpoint, error: &Error) -> Problem {
+    let remedy = match error.is_barred() {
+        true => "Remove 'swarm', or let the proxy pass /services, /tasks and /nodes.",
+        false => "Run `docker node ls` on that host, and check that most managers are reachable.",
+    };
+    let title = format!("Cannot list the Swarm services at {endpoint}.");
+    new(SWARM_FAILS, endpoint.to_string(), title)
+        .with_detail(format!(
+            "Changes of services are not seen, and publishers and zone transfers wait for the \
+             first list. {}",
+            last_error(error)
+        ))
+        .with_remedy(remedy)
+}
+
+/// Describes a failing check. `owner` is a container or service, as in `container web`.
+pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &Probe) -> Problem {
+    let cause = probe.cause().map(|cause| format!(": {cause}"));
+    let (check, cause) = (probe.check(), cause.unwrap_or_default());
+    let title = format!("The health check of {owner} fails at {address}.");
+    new(TARGET_DOWN, format!("{owner} at {address}"), title)
+        .with_detail(format!(
+            "The check {check} failed{cause}. The address is left out of answers if the name has \
+             another one that is up."
+        ))
+        .with_remedy("Fix the service at that address, or correct the label portolan.check.")
+}
+
+pub(crate) fn check_skipped(owner: &str, address: IpAddr, refusal: Refusal) -> Problem {
+    let remedy = match refusal {
+        Refusal::Forbidden => "Change the label portolan.target, or remove portolan.check.",
+        Refusal::OtherHost => "Add 'label_checks any' to docker-cluster, or remove portolan.check.",
+        Refusal::TooMany => "Remove portolan.check from other containers, and restart this one.",
+    };
+    let title = format!("The health check of {owner} does not run.");
+    new(CHECK_SKIPPED, owner.to_owned(), title)
+        .with_detail(format!(
+            "{address} is served, but is not checked: {refusal}."
+        ))
+        .with_remedy(remedy)
+}
+
+pub(crate) fn public_address_pending(example: &str) -> Problem {
+    let title = "Names of containers are waiting for the public address.".to_owned();
+    new(NO_CONTAINER_ADDRESS, "wan".to_owned(), title)
+        .with_detail(format!(
+            "The names of {}, for example, have no address until it is found.",
+            shown(example)
+        ))
+        .with_remedy("Run `portolan wan` to see the state of the search.")
+}
+
+/// Describes a fault that the inventory of an engine has found.
+pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
+    match fault {
+        Fault::Labels {
+            kind, name, faults, ..
+        } => bad_labels(*kind, name, faults),
+        Fault::Address {
+            name, zone, fault, ..
+        } => within(no_container_address(name, fault), zone.as_ref()),
+        Fault::Inspection { name } => {
+            let title = format!("Docker fails to inspect container {}.", shown(name));
+            new(INSPECTION_FAILS, format!("container {name}"), title)
+                .with_detail("Its names may be missing or out of date.")
+                .with_remedy(
+                    "Run `docker inspect` for the container, and check the logs of the engine \
+                     and of any proxy in front of it.",
+                )
+        }
+        Fault::UnknownNetwork {
+            wanted,
+            name,
+            networks,
+        } => {
+            let title = format!("No container is in the network {wanted}.");
+            new(UNUSED_NETWORK, wanted.clone(), title)
+                .with_detail(format!(
+                    "Container {}, for example, is in {networks}, so its names point to this host.",
+                    shown(name)
+                ))
+                .with_remedy(
+                    "Compare the networks after 'target container' with `docker network ls`.",
+                )
+        }
+        Fault::Clash {
+            name,
+            projects: [one, other],
+            instead,
+        } => {
+            let plain = name.to_string().trim_end_matches('.').to_owned();
+            let title = format!("Services of two projects are both called {plain}.");
+            new(AMBIGUOUS_NAME, plain, title)
+                .with_detail(format!(
+                    "Clients reach either the one of {} or the one of {}.",
+                    shown(one),
+                    shown(other)
+                ))
+                .with_remedy(format!("Write 'names {instead}' in docker-cluster."))
+                .with_zone(name)
+        }
+        Fault::TooMany { kind, name } => {
+            let title = format!("Docker at {endpoint} has more {kind}s than can be followed.");
+            new(TOO_MANY_CONTAINERS, format!("{kind}s at {endpoint}"), title)
+                .with_detail(format!("Some have no names, for example {}.", shown(name)))
+                .with_remedy(format!(
+                    "Remove the {kind}s that are not needed, or move some elsewhere."
+                ))
+        }
+    }
+}
+
+fn bad_labels(kind: model::Kind, name: &str, faults: &LabelFaults) -> Problem {
+    let LabelFaults {
+        ignored,
+        misspelt,
+        zone,
+    } = faults;
+    let what = match ignored.count > 0 && ignored.are_of_variables() {
+        true => "variables",
+        false => "labels",
+    };
+    let mut sentences = Vec::new();
+    if ignored.count > 0 {
+        let more = match ignored.count.saturating_sub(ignored.shown.len() as u64) {
+            0 => String::new(),
+            _ => format!(" ({} in all)", ignored.count),
+        };
+        sentences.push(format!("Ignored{more}: {}.", ignored.shown.join("; ")));
+    }
+    if let Some(Misspelt { word, meant }) = misspelt {
+        sentences.push(format!(
+            "portolan.target makes its names aliases of the name {word}, but {meant} was probably meant."
+        ));
+    }
+    let remedy = match kind {
+        model::Kind::Container => format!("Correct the {what}, and recreate the container."),
+        model::Kind::Service => "Correct the labels, and update the service.".to_owned(),
+    };
+    let title = format!("The {kind} {} has {what} that cannot be used.", shown(name));
+    let problem = new(BAD_LABELS, format!("{kind} {name}"), title)
+        .with_detail(sentences.join(" "))
+        .with_remedy(remedy);
+    within(problem, zone.as_ref())
+}
+
+fn no_container_address(name: &str, fault: &AddressFault) -> Problem {
+    let (cause, remedy) = match fault {
+        AddressFault::NotInNetwork(label) => (
+            format!(
+                "It is not in the network that its label names: {}",
+                label.shown.join("; ")
+            ),
+            "Connect the container to that network, or correct the label portolan.target.",
+        ),
+        AddressFault::Unknown => (
+            "The engine knows no address for it, as happens with DHCP in a macvlan network"
+                .to_owned(),
+            "Write its address into the label portolan.target.",
+        ),
+        AddressFault::UnknownShared => (
+            "The container whose network it shares has no address".to_owned(),
+            "Start that container and then recreate this one, or write the address into the label \
+             portolan.target.",
+        ),
+    };
+    let title = format!(
+        "The names of container {} point to this host instead of the container.",
+        shown(name)
+    );
+    new(NO_CONTAINER_ADDRESS, format!("container {name}"), title)
+        .with_detail(format!("{cause}."))
+        .with_remedy(remedy)
+}
+
+/// Limits a problem to a name, or to the names that a wildcard covers.
+pub(crate) fn within(problem: Problem, name: Option<&Name>) -> Problem {
+    match name {
+        Some(name) => problem.with_zone(&name.to_string().trim_start_matches("*.")),
+        None => problem,
+    }
+}
+
+fn new(kind: Kind, subject: String, title: String) -> Problem {
+    Problem::new(kind, subject, title).with_plugin(PLUGIN)
+}
+
+/// Quotes an error on one line: a proxy may refuse with a page of HTML.
+fn last_error(error: &Error) -> String {
+    let text = error.to_string().replace(char::is_control, " ");
+    format!("The last error was: {}.", text.trim_end_matches([' ', '.']))
+}

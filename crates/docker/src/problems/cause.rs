@@ -1,0 +1,140 @@
+//! The reasons why an engine cannot be used, and their remedies.
+
+/// Why an engine cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    NoSocket,
+    /// Docker creates a directory for a mount whose source does not exist.
+    NotASocket,
+    NotListening,
+    /// The socket has refused connections for longer than a restart takes.
+    Stale,
+    NotInGroup(u32),
+    ModeDenied,
+    DirectoryDenied,
+    /// The owner and the mode of the socket allow access, and the kernel still denies it.
+    PolicyDenied,
+    PortClosed,
+    Unreachable,
+    /// The engine accepts connections and does not respond.
+    Silent,
+    Interrupted,
+    Forbidden,
+    ServerError,
+    NotAnEngine,
+    NeedsTls,
+    NoTls,
+    CertificateFiles,
+    CertificateDates,
+    CertificateName,
+    CertificateIssuer,
+    ClientRejected,
+}
+
+// === impl Cause ===
+
+impl Cause {
+    /// Returns whether an engine that restarts passes through this state.
+    pub(crate) fn is_part_of_restart(self) -> bool {
+        matches!(
+            self,
+            Self::NoSocket
+                | Self::NotListening
+                | Self::PortClosed
+                | Self::Unreachable
+                | Self::Silent
+                | Self::Interrupted
+                | Self::ServerError
+        )
+    }
+
+    pub(super) fn remedy(self) -> String {
+        let text = match self {
+            Self::NoSocket => {
+                "There is no socket at this path. Start the engine, or correct docker_socket. If \
+                 this server runs in a container, mount the socket into it."
+            }
+            Self::NotASocket => {
+                "The path is not a socket. Docker creates a directory if the source of a mount \
+                 does not exist: correct the mount or docker_socket, and recreate the container."
+            }
+            Self::NotListening => "Nothing listens on the socket. Start the engine.",
+            Self::Stale => {
+                "Start the engine if it is stopped. If it is running, the socket that was mounted \
+                 into this container is stale: restart this container, and mount the socket's \
+                 directory to prevent it."
+            }
+            Self::NotInGroup(group) => {
+                return format!(
+                    "Run the server with the group of the socket: `group_add: [\"{group}\"]` in \
+                     Compose, `--group-add {group}` with docker run, or \
+                     `SupplementaryGroups={group}` with systemd."
+                );
+            }
+            Self::ModeDenied => {
+                "The mode of the socket denies its group access. Set the mode to 660 and run the \
+                 server with that group, or run the server as the owner of the socket."
+            }
+            Self::DirectoryDenied => {
+                "Give the server's user permission to enter the directories that lead to the socket."
+            }
+            Self::PolicyDenied => {
+                "The server has the group of the socket, so check whether SELinux or AppArmor \
+                 denies access, or use a socket proxy."
+            }
+            Self::PortClosed => {
+                "Nothing listens on this port. Start the engine or its proxy, or correct the port."
+            }
+            Self::Unreachable => {
+                "Check that the host name resolves, that the host is up, and that no firewall \
+                 blocks the port."
+            }
+            Self::Silent => {
+                "The engine accepts connections but does not respond. Wait if it is starting; \
+                 otherwise restart it, or the proxy in front of it."
+            }
+            Self::Interrupted => {
+                "The connection was closed. If the engine is not restarting, check its log and \
+                 that of any proxy in front of it."
+            }
+            Self::Forbidden => {
+                "Configure the proxy or authorization plugin in front of the engine to allow GET \
+                 requests for /events, /containers/json and /containers/ID/json. For \
+                 docker-socket-proxy, set CONTAINERS=1 and EVENTS=1."
+            }
+            Self::ServerError => {
+                "Check the engine's log. If a proxy is in front of it, check that the proxy can \
+                 reach the engine."
+            }
+            Self::NotAnEngine => {
+                "The response is not that of the Docker API. Check that docker_socket or \
+                 DOCKER_HOST points to an engine, and that a proxy passes requests on unchanged."
+            }
+            Self::NeedsTls => "The engine requires TLS. Use https:// and set DOCKER_CERT_PATH.",
+            Self::NoTls => {
+                "The TLS handshake failed. Check that the engine offers TLS on this port, which \
+                 is usually 2376."
+            }
+            Self::CertificateFiles => {
+                "Put ca.pem, and cert.pem with key.pem if the engine requires them, into \
+                 DOCKER_CERT_PATH in PEM form, and make them readable for the server's user."
+            }
+            Self::CertificateDates => {
+                "Check the clock of this host. If it is right, renew the engine's certificate."
+            }
+            Self::CertificateName => {
+                "Connect by a name or address that the engine's certificate contains, or issue \
+                 one that contains this one."
+            }
+            Self::CertificateIssuer => {
+                "Put the authority that issued the engine's certificate into ca.pem in \
+                 DOCKER_CERT_PATH."
+            }
+            Self::ClientRejected => {
+                "The engine rejected the TLS connection. Put a valid client certificate that it \
+                 trusts into cert.pem and key.pem in DOCKER_CERT_PATH."
+            }
+        };
+        text.to_owned()
+    }
+}

@@ -1,0 +1,48 @@
+//! The events of Podman, which differ from those of Docker.
+
+use anyhow::Context as _;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::process::wait_for;
+
+use crate::console::house::Engine;
+
+const APP: &str = "app.example.org";
+
+fn app() -> FakeContainer {
+    FakeContainer::new("c1", "coredns.host.name", APP)
+}
+
+#[test]
+fn names_follow_a_health_check_that_ends_after_its_event() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.put(app().with_health_check());
+    let site = engine.serve_with("healthy_only\nunknown_action nxdomain", "", &[])?;
+    site.await_count("connected to Docker daemon", 1)?;
+    let inspections = || {
+        let requests = engine.0.questions();
+        requests.iter().filter(|it| it.contains("/c1/json")).count()
+    };
+    for (result, expected) in [
+        ("healthy", Some([192, 0, 2, 10].into())),
+        ("unhealthy", None),
+    ] {
+        let before = inspections();
+        control.begin_podman_check("c1");
+        wait_for(|| (inspections() > before).then_some(())).context("no inspection")?;
+        control.end_podman_check("c1", result);
+        wait_for(|| (site.ports.address(APP).ok()? == expected).then_some(())).context(result)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn names_follow_a_container_into_another_network() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.put(app().in_network("podman", "10.88.0.6"));
+    let site = engine.serve_with("target container", "", &[])?;
+    site.ports.await_address(APP, [10, 88, 0, 6])?;
+    control.podman_move_to("c1", "backend", "10.89.0.4");
+    site.ports.await_address(APP, [10, 89, 0, 4])
+}
