@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use crate::Fault;
 use crate::budget::Budget;
 use crate::budget::STEP;
-use crate::format::printf;
 use crate::format::show;
 use crate::gaps::plain;
+use crate::lex::parse_integer;
+use crate::printf::printf;
 use crate::value::Value;
 
 /// What a function comes to; nothing if it is not known.
@@ -70,12 +71,14 @@ fn decide(name: &str, arguments: &[Value]) -> Option<Value> {
         },
         // CoreDNS's own: the text of a number, its base, its bits.
         ("parseInt", [text, Value::Number(base), Value::Number(bits)]) => {
-            let base = u32::try_from(*base)
-                .ok()
-                .filter(|base| (2..=36).contains(base))?;
-            let number = u64::from_str_radix(&plain(&text.text()?), base).ok()?;
-            let fits = (1..64).contains(bits) && number >> bits == 0;
-            Value::Number(i64::try_from(number).ok().filter(|_| fits)?)
+            let text = text.text()?;
+            let number = match u32::try_from(*base).ok()? {
+                0 => parse_integer(&plain(&text))?,
+                base @ 2..=36 => i64::from_str_radix(&plain(&text), base).ok()?,
+                _ => return None,
+            };
+            let fits = matches!(bits, 0 | 64) || (1..64).contains(bits) && number >> bits == 0;
+            (number >= 0 && fits).then_some(Value::Number(number))?
         }
         ("index", [value, keys @ ..]) => {
             let mut value = value;

@@ -202,13 +202,32 @@ fn number(text: &str, first: char) -> Result<(Token<'_>, &str), Fault> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let (digits, rest) = run(digits, |c| c == '.' || is_name(c));
     let whole = text.get(..text.len() - rest.len()).unwrap_or_default();
-    if let Ok(number) = whole.replace('_', "").parse() {
+    if let Some(number) = parse_integer(whole) {
         return Ok((Token::Number(number), rest));
     }
     if digits.starts_with(|c: char| c.is_ascii_digit()) && whole.parse::<f64>().is_ok() {
         return Ok((Token::Text(whole.into()), rest));
     }
     Err(Fault::Character(first))
+}
+
+/// Reads an integer in Go's notation: decimal, or after `0x`, `0b`, `0o` or a leading zero.
+pub fn parse_integer(text: &str) -> Option<i64> {
+    let text = text.replace('_', "").to_ascii_lowercase();
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(&text);
+    let sign = text.strip_suffix(unsigned)?;
+    let (radix, digits) = match unsigned.split_at_checked(2) {
+        Some(("0x", digits)) => (16, digits),
+        Some(("0b", digits)) => (2, digits),
+        Some(("0o", digits)) => (8, digits),
+        // Go refuses 089, which can only be meant as decimal.
+        _ if unsigned.starts_with('0') && !unsigned.contains(['8', '9']) => (8, unsigned),
+        _ => (10, unsigned),
+    };
+    if digits.starts_with(['-', '+']) {
+        return None;
+    }
+    i64::from_str_radix(&format!("{sign}{digits}"), radix).ok()
 }
 
 /// The rest of a text within double quotes; what follows.

@@ -105,6 +105,34 @@ fn functions_are_those_of_go_and_sprig() {
             "a-07-true-\"b\"-    c-d  |%",
         ),
         ("printf \"%04d\" -3", "-003"),
+        (
+            r#"printf "%04s|%-04s|%6.2s|%.1v" "a" "b" "cde" "fg""#,
+            "000a|b   |    cd|f",
+        ),
+        (
+            r#"printf "%x|%X|% x|%#x|%06.1x" "az" "az" "az" "az" "az""#,
+            "617a|617A|61 7a|0x617a|000061",
+        ),
+        (r#"printf "%#q|%6q|%#v" "a" "b'" "c""#, "`a`|  \"b'\"|\"c\""),
+        (
+            r#"printf "%+d|% d|%.3d|%6.3d|%+04d" 1 2 3 -4 5"#,
+            "+1| 2|003|  -004|+005",
+        ),
+        (
+            r#"printf "%x|%#X|%#o|%08b|%c|%#04x" -255 255 8 5 97 1"#,
+            "-ff|0XFF|010|00000101|a|0x0001",
+        ),
+        (r#"printf "%*s|%*s|%.*s" 3 "a" -3 "b" 1 "cd""#, "  a|b  |c"),
+        (r#"printf "%[2]s.%[1]s.%03[3]s" "a" "b" "c" "d""#, "b.a.00c"),
+        (r#"printf "%02s" (list "a" "b")"#, "[0a 0b]"),
+        (
+            "print 0x1F 0b11 0o17 017 -0x10 1_000",
+            "31 3 15 15 -16 1000",
+        ),
+        (
+            r#"print (parseInt "ff" 16 64) (parseInt "0x10" 0 0)"#,
+            "255 16",
+        ),
         ("print \"a\" 1 2 \"b\"", "a1 2b"),
         ("\" Ab \" | trim | lower", "ab"),
         ("title \"ab cd\"", "Ab Cd"),

@@ -1,0 +1,264 @@
+//! Go's `printf`: `%[flags][width][.precision][[index]]verb`.
+
+use std::fmt::Write as _;
+use std::iter::repeat_n;
+
+use crate::Fault;
+use crate::budget::{Budget, STEP};
+use crate::format::show;
+use crate::gaps::is_mark;
+use crate::value::Value;
+
+/// Formats values. Returns `None` if the format does not fit them, where Go would print a
+/// complaint such as `%!d(string=a)`.
+pub(crate) fn printf(
+    format: &str,
+    values: &[Value],
+    budget: &mut Budget,
+) -> Result<Option<String>, Fault> {
+    let mut text = String::new();
+    let mut reader = Reader {
+        rest: format,
+        values,
+        next: 0,
+        is_indexed: false,
+    };
+    while let Some((before, after)) = reader.rest.split_once('%') {
+        text.push_str(before);
+        reader.rest = after;
+        if reader.takes('%') {
+            text.push('%');
+            continue;
+        }
+        let Some((spec, value)) = reader.spec() else {
+            return Ok(None);
+        };
+        if !spec.write(value, &mut text, budget)? {
+            return Ok(None);
+        }
+    }
+    text.push_str(reader.rest);
+    Ok((reader.is_indexed || reader.next == values.len()).then_some(text))
+}
+
+/// The unread part of a format, and its arguments.
+struct Reader<'a> {
+    rest: &'a str,
+    values: &'a [Value],
+    /// The index of the next argument.
+    next: usize,
+    /// Whether the format chooses arguments by index, and so need not use all of them.
+    is_indexed: bool,
+}
+
+/// How one argument is written.
+struct Spec<'a> {
+    /// Any of `-`, `0`, `+`, `#` and space.
+    flags: &'a str,
+    /// Whether the padding follows the value.
+    is_left: bool,
+    /// The minimum number of characters.
+    width: usize,
+    /// The maximum length of a text, or the minimum number of digits.
+    precision: Option<usize>,
+    verb: char,
+}
+
+impl<'a> Reader<'a> {
+    /// Reads what follows a `%`, and takes the argument that it formats.
+    fn spec(&mut self) -> Option<(Spec<'a>, &'a Value)> {
+        let flags = self.span(|c| "-0+# ".contains(c));
+        let width = self.count()?.unwrap_or(0);
+        let mut precision = None;
+        if self.takes('.') {
+            precision = usize::try_from(self.count()?.unwrap_or(0)).ok();
+        }
+        self.index()?;
+        let verb = self.rest.chars().next()?;
+        self.takes(verb);
+        let spec = Spec {
+            flags,
+            is_left: flags.contains('-') || width < 0,
+            width: usize::try_from(width.unsigned_abs()).ok()?,
+            precision,
+            verb,
+        };
+        Some((spec, self.value()?))
+    }
+
+    /// Reads an optional width or precision: digits, or `*` for the next argument.
+    fn count(&mut self) -> Option<Option<i64>> {
+        self.index()?;
+        if self.takes('*') {
+            return self.value()?.number().map(Some);
+        }
+        match self.span(|c| c.is_ascii_digit()) {
+            "" => Some(None),
+            digits => digits.parse().ok().map(Some),
+        }
+    }
+
+    /// Reads an optional `[n]`, which chooses the next argument.
+    fn index(&mut self) -> Option<()> {
+        if self.takes('[') {
+            let index: usize = self.span(|c| c.is_ascii_digit()).parse().ok()?;
+            self.next = index.checked_sub(1)?;
+            self.is_indexed = true;
+            return self.takes(']').then_some(());
+        }
+        Some(())
+    }
+
+    fn value(&mut self) -> Option<&'a Value> {
+        let value = self.values.get(self.next)?;
+        self.next += 1;
+        Some(value)
+    }
+
+    fn takes(&mut self, wanted: char) -> bool {
+        let after = self.rest.strip_prefix(wanted);
+        self.rest = after.unwrap_or(self.rest);
+        after.is_some()
+    }
+
+    fn span(&mut self, is_wanted: impl Fn(char) -> bool) -> &'a str {
+        let after = self.rest.trim_start_matches(is_wanted);
+        let span = self.rest.strip_suffix(after).unwrap_or_default();
+        self.rest = after;
+        span
+    }
+}
+
+impl Spec<'_> {
+    /// Appends a value, and returns whether the verb applies to it.
+    fn write(&self, value: &Value, out: &mut String, budget: &mut Budget) -> Result<bool, Fault> {
+        budget.spend(STEP + value.size())?;
+        budget.spend(self.width)?;
+        let shown = match (value, self.verb) {
+            // The verb and the width apply to each item.
+            (Value::List(list), _) => {
+                out.push('[');
+                for (place, item) in list.items.iter().enumerate() {
+                    out.extend((place > 0).then_some(' '));
+                    if !self.write(item, out, budget)? {
+                        return Ok(false);
+                    }
+                }
+                out.push(']');
+                return Ok(true);
+            }
+            (Value::Text(text), _) => self.text(text),
+            (Value::Number(number), _) => {
+                budget.spend(self.precision.unwrap_or(0))?;
+                self.number(*number)
+            }
+            (_, 'v') | (Value::Bool(_), 't') => {
+                let mut shown = String::new();
+                show(value, &mut shown, budget)?;
+                Some(shown)
+            }
+            _ => None,
+        };
+        let Some(shown) = shown else {
+            return Ok(false);
+        };
+        budget.spend(shown.len())?;
+        // Go pads texts with zeros as well. The zeros of a number follow its sign.
+        let has_zeros = self.has_zeros() && !matches!(value, Value::Number(_));
+        let missing = self.width.saturating_sub(shown.chars().count());
+        let (before, after) = if self.is_left {
+            (0, missing)
+        } else {
+            (missing, 0)
+        };
+        out.extend(repeat_n(if has_zeros { '0' } else { ' ' }, before));
+        out.push_str(&shown);
+        out.extend(repeat_n(' ', after));
+        Ok(true)
+    }
+
+    fn text(&self, text: &str) -> Option<String> {
+        let limit = self.precision.unwrap_or(usize::MAX);
+        let short: String = text.chars().take(limit).collect();
+        match self.verb {
+            'q' if self.has('#') && !short.contains(|c: char| c == '`' || c.is_control()) => {
+                Some(format!("`{short}`"))
+            }
+            'q' => Some(quoted(&short)),
+            'v' if self.has('#') => Some(quoted(&short)),
+            's' | 'v' => Some(short),
+            // The bytes of a gap are not known.
+            'x' | 'X' if !text.contains(is_mark) => {
+                let mut digits = String::new();
+                for (place, byte) in text.bytes().take(limit).enumerate() {
+                    if place > 0 && self.has(' ') {
+                        digits.push(' ');
+                    }
+                    if self.has('#') && (place == 0 || self.has(' ')) {
+                        digits.push_str("0x");
+                    }
+                    // Writing to a string does not fail.
+                    let _ = write!(digits, "{byte:02x}");
+                }
+                Some(self.in_case(digits))
+            }
+            _ => None,
+        }
+    }
+
+    fn number(&self, number: i64) -> Option<String> {
+        let magnitude = number.unsigned_abs();
+        let (prefix, digits) = match self.verb {
+            'd' | 'v' => ("", magnitude.to_string()),
+            'b' => ("0b", format!("{magnitude:b}")),
+            'o' => ("0", format!("{magnitude:o}")),
+            'x' | 'X' => ("0x", format!("{magnitude:x}")),
+            'c' => return char::from_u32(number.try_into().ok()?).map(String::from),
+            _ => return None,
+        };
+        let sign = match number {
+            ..0 => "-",
+            _ if self.has('+') && self.verb != 'v' => "+",
+            _ if self.has(' ') => " ",
+            _ => "",
+        };
+        let least = match self.precision {
+            Some(0) if number == 0 => return Some(String::new()),
+            Some(precision) => precision,
+            None if self.has_zeros() => self.width.saturating_sub(sign.len()),
+            None => 0,
+        };
+        let digits = "0".repeat(least.saturating_sub(digits.len())) + &digits;
+        let has_prefix = self.has('#') && !(self.verb == 'o' && digits.starts_with('0'));
+        let prefix = if has_prefix { prefix } else { "" };
+        Some(self.in_case(format!("{sign}{prefix}{digits}")))
+    }
+
+    fn in_case(&self, text: String) -> String {
+        match self.verb {
+            'X' => text.to_ascii_uppercase(),
+            _ => text,
+        }
+    }
+
+    fn has(&self, flag: char) -> bool {
+        self.flags.contains(flag)
+    }
+
+    fn has_zeros(&self) -> bool {
+        self.has('0') && !self.is_left
+    }
+}
+
+/// Quotes a text, and keeps the marks of its gaps.
+fn quoted(text: &str) -> String {
+    let mut out = String::from('"');
+    for c in text.chars() {
+        match c {
+            _ if c == '\'' || is_mark(c) => out.push(c),
+            _ => out.extend(c.escape_debug()),
+        }
+    }
+    out.push('"');
+    out
+}
