@@ -34,11 +34,16 @@ pub(crate) fn nodes(apex: &Name, records: &mut Records) -> Result<Vec<Arc<Node>>
             fault: Fault::NoSoa(apex.clone()),
         });
     };
+    // A warning about the whole zone points to a record of the apex.
+    let place_of = |rtype| {
+        let mut at_apex = keyed.iter().take_while(|(key, _)| key.octets().is_empty());
+        at_apex.find_map(|(_, record)| (record.rtype == rtype).then_some(record.place))
+    };
     if !top.has(Rtype::NS) {
-        records.warn(None, Doubt::NoNs);
+        records.warn(place_of(Rtype::SOA), Doubt::NoNs);
     }
     if top.has(Rtype::NSEC3PARAM) {
-        records.warn(None, Doubt::HashedDenial);
+        records.warn(place_of(Rtype::NSEC3PARAM), Doubt::HashedDenial);
     }
     Ok(nodes)
 }

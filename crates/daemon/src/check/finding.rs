@@ -56,16 +56,17 @@ impl Finding {
                 (position, mistake.fault.to_string())
             }
             zones::Finding::Warning(warning) => {
-                let place = warning.place.clone();
-                let position = place.map(|(file, line)| Position {
+                let message = warning.doubt.to_string();
+                let Some((file, line)) = warning.place.clone() else {
+                    let position = asked.clone();
+                    return Self::from(&Warning { position, message });
+                };
+                let position = Position {
                     file,
                     line,
                     column: 1,
-                });
-                (
-                    position.unwrap_or_else(|| asked.clone()),
-                    warning.doubt.to_string(),
-                )
+                };
+                (position, message)
             }
             zones::Finding::Unreadable(message) => {
                 return Self::from(&Warning {
