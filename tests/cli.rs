@@ -18,3 +18,4 @@ mod signals;
 pub(crate) mod site;
 mod tell;
 mod top;
+mod warnings;

@@ -9,7 +9,7 @@ use super::site::run_with_input;
 
 #[test]
 fn editors_get_each_mistake_and_each_warning_with_its_place() -> anyhow::Result<()> {
-    let corefile = ".:5399 {\n    cache {$TTL} {\n        servfail 6m\n    }\n    hostss\n}\n";
+    let corefile = ".:5399 {\n    hosts /dev/null {$ZONE} {\n        ttl 0\n    }\n    hostss\n}\n";
     let ended = run(&["check", "--json", "bad"], &[("bad", corefile)])?;
     ended.ensure_code(1)?;
     ensure!(ended.stderr.is_empty(), "{ended:?}");
@@ -19,10 +19,10 @@ fn editors_get_each_mistake_and_each_warning_with_its_place() -> anyhow::Result<
         .map(|one| json!([one["file"], one["line"], one["column"], one["severity"]]))
         .collect();
     let expected = [
-        json!(["bad", 2, 11, "error"]),
-        json!(["bad", 3, 18, "error"]),
+        json!(["bad", 2, 21, "error"]),
+        json!(["bad", 3, 13, "error"]),
         json!(["bad", 5, 5, "error"]),
-        json!(["bad", 2, 11, "warning"]),
+        json!(["bad", 2, 21, "warning"]),
     ];
     ensure!(places == expected, "{}", ended.stdout);
     // People get the same words, behind the place.

@@ -11,6 +11,7 @@ use std::net::Ipv6Addr;
 use crate::diagnostic::Sink;
 use crate::directive::form_of;
 use crate::form::INTO_BRACES;
+use crate::normalize;
 use crate::token::Directive;
 use crate::token::RawBlock;
 use crate::token::Token;
@@ -39,6 +40,7 @@ pub(crate) fn read(blocks: &mut [RawBlock], sink: &mut Sink) {
             warn_of_wildcard(key, sink);
         }
         for directive in &mut block.directives {
+            normalize::properties(directive, sink);
             warn_of_quotes(directive, sink);
             warn_of_property(directive, sink);
             read_directive(directive, sink);

@@ -9,17 +9,25 @@
 //! value has one type, so that a condition always has an outcome: there is nothing that
 //! could fail when a query comes. A text that a fact is compared with is read as the fact is
 //! written: `name() == 'Example.org'` is about `example.org.`.
+//!
+//! Regular expressions and record types are read here for other directives too, so that they
+//! mean the same throughout a configuration.
 
 #![forbid(unsafe_code)]
 
+mod compare;
 mod condition;
 mod fact;
+mod go_regex;
 mod parser;
+mod record_type;
 mod word;
 
 use condition::Condition;
 
 pub use fact::Facts;
+pub use go_regex::compile_regex;
+pub use record_type::record_type;
 
 /// A condition on queries.
 #[derive(Clone, Debug)]
@@ -35,6 +43,15 @@ pub struct ExpressionError {
     pub what: String,
 }
 
+/// A part of a condition that is valid, but probably a mistake.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpressionWarning {
+    /// How many characters come before it.
+    pub at: usize,
+    /// How it is read, and what to write instead.
+    pub what: String,
+}
+
 // === impl Expression ===
 
 impl Expression {
@@ -44,7 +61,18 @@ impl Expression {
     ///
     /// The first mistake.
     pub fn parse(text: &str) -> Result<Self, ExpressionError> {
-        parser::parse(text).map(Self)
+        Self::parse_with_warnings(text).map(|(expression, _)| expression)
+    }
+
+    /// Reads a condition, and returns the warnings about it as well.
+    ///
+    /// # Errors
+    ///
+    /// The first mistake.
+    pub fn parse_with_warnings(
+        text: &str,
+    ) -> Result<(Self, Vec<ExpressionWarning>), ExpressionError> {
+        parser::parse(text).map(|(condition, warnings)| (Self(condition), warnings))
     }
 
     /// Whether it is true of a query.

@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use regex::Regex;
 
 use crate::ExpressionError;
+use crate::ExpressionWarning;
 use crate::MAX_DEPTH;
+use crate::compare::Comparer;
+use crate::compile_regex;
 use crate::condition::Condition;
 use crate::condition::Number;
 use crate::condition::Place;
@@ -62,22 +64,25 @@ struct Parser {
     end: usize,
     /// How many conditions are open.
     depth: usize,
+    /// Builds comparisons, and collects the warnings about them.
+    comparer: Comparer,
 }
 
 /// Reads a condition.
-pub(crate) fn parse(text: &str) -> Result<Condition, ExpressionError> {
+pub(crate) fn parse(text: &str) -> Result<(Condition, Vec<ExpressionWarning>), ExpressionError> {
     let mut parser = Parser {
         words: words(text)?,
         next: 0,
         end: text.chars().count(),
         depth: 0,
+        comparer: Comparer::default(),
     };
     let term = parser.term()?;
     if let Some(word) = parser.words.get(parser.next) {
         let shown = word.kind.shown();
         return Err(error(word.at, format!("'{shown}' is unexpected here")));
     }
-    term.condition()
+    Ok((term.condition()?, parser.comparer.warnings))
 }
 
 // === impl Parser ===
@@ -126,7 +131,7 @@ impl Parser {
             };
         };
         let right = self.value()?;
-        let compared = operator.apply(left, right, place)?;
+        let compared = operator.apply(left, right, place, &mut self.comparer)?;
         Ok(Term::condition_at(
             at,
             if is_denied {
@@ -202,6 +207,9 @@ impl Parser {
         while !self.takes(close) {
             if !terms.is_empty() {
                 self.expect(",")?;
+                if self.takes(close) {
+                    break;
+                }
             }
             terms.push(self.deeper(self.place(), Self::term)?);
         }
@@ -296,9 +304,15 @@ impl Parser {
 
 impl Operator {
     /// Compares two values.
-    fn apply(self, left: Term, right: Term, at: usize) -> Result<Condition, ExpressionError> {
+    fn apply(
+        self,
+        left: Term,
+        right: Term,
+        at: usize,
+        comparer: &mut Comparer,
+    ) -> Result<Condition, ExpressionError> {
         match self {
-            Self::Relation(relation) => relate(left, relation, right, at),
+            Self::Relation(relation) => relate(left, relation, right, at, comparer),
             Self::In => {
                 let Value::List(list) = right.value else {
                     return Err(error(right.at, "a list is expected here: ['A', 'AAAA']"));
@@ -309,19 +323,14 @@ impl Operator {
                         value: left.value.copied(),
                     };
                     let item_at = item.at;
-                    relate(left, Relation::Equal, item, item_at)
+                    relate(left, Relation::Equal, item, item_at, comparer)
                 });
                 found.collect::<Result<_, _>>().map(Condition::Any)
             }
             Self::Matches => {
                 let (place, pattern) = (right.at, right.fixed()?);
-                let pattern = Regex::new(&pattern).map_err(|error_of_pattern| {
-                    // The reason stands in the last line, below a drawing of the place.
-                    let text = error_of_pattern.to_string();
-                    let reason = text.lines().last().unwrap_or_default();
-                    let reason = reason.trim_start_matches("error: ");
-                    error(place, format!("error parsing regexp: {reason}"))
-                })?;
+                let pattern = compile_regex(&pattern)
+                    .map_err(|reason| error(place, format!("error parsing regexp: {reason}")))?;
                 Ok(Condition::Matches(left.text()?, pattern))
             }
             Self::Has(place) => Ok(Condition::Has(left.text()?, place, right.text()?)),
@@ -386,17 +395,25 @@ fn relate(
     relation: Relation,
     right: Term,
     at: usize,
+    comparer: &mut Comparer,
 ) -> Result<Condition, ExpressionError> {
+    let is_equality = matches!(relation, Relation::Equal | Relation::Unequal);
     match (left.value, right.value) {
-        (Value::Text(mut one), Value::Text(mut other)) => {
-            if matches!(relation, Relation::Equal | Relation::Unequal) {
-                adapt(&mut one, &other, left.at)?;
-                adapt(&mut other, &one, right.at)?;
-            }
-            Ok(Condition::Texts(one, relation, other))
+        (Value::Text(Text::Fact(fact)), Value::Text(Text::Fixed(text))) if is_equality => {
+            Ok(comparer.text(fact, relation, &text, right.at))
         }
+        (Value::Text(Text::Fixed(text)), Value::Text(Text::Fact(fact))) if is_equality => {
+            Ok(comparer.text(fact, relation, &text, left.at))
+        }
+        (Value::Text(one), Value::Text(other)) => Ok(Condition::Texts(one, relation, other)),
         (Value::Number(one), Value::Number(other)) => Ok(Condition::Numbers(one, relation, other)),
         // CoreDNS has ports as texts.
+        (Value::Number(number), Value::Text(Text::Fixed(text))) if is_equality => {
+            Ok(comparer.number(number, relation, &text, right.at))
+        }
+        (Value::Text(Text::Fixed(text)), Value::Number(number)) if is_equality => {
+            Ok(comparer.number(number, relation, &text, left.at))
+        }
         (Value::Number(one), Value::Text(Text::Fixed(other))) => {
             let other = whole(&other, right.at)?;
             Ok(Condition::Numbers(one, relation, other))
@@ -414,37 +431,6 @@ fn relate(
         }
         _ => Err(error(at, "these two cannot be compared")),
     }
-}
-
-/// Writes a text as the fact is written that it is compared with.
-fn adapt(text: &mut Text, fact: &Text, at: usize) -> Result<(), ExpressionError> {
-    let (Text::Fixed(text), Text::Fact(fact)) = (text, fact) else {
-        return Ok(());
-    };
-    match fact {
-        TextFact::Name => {
-            text.make_ascii_lowercase();
-            if !text.ends_with('.') {
-                text.push('.');
-            }
-        }
-        TextFact::Type | TextFact::Class => text.make_ascii_uppercase(),
-        TextFact::Protocol => {
-            text.make_ascii_lowercase();
-            if !matches!(text.as_str(), "udp" | "tcp") {
-                let remedy = "it is 'udp' or 'tcp', and 'tcp' for encrypted clients";
-                return Err(error(at, format!("proto() is never '{text}': {remedy}")));
-            }
-        }
-        TextFact::Address(_) => {
-            let address: IpAddr = text.parse().map_err(|_| {
-                let remedy = "a range is written incidr(client_ip(), '192.0.2.0/24')";
-                error(at, format!("'{text}' is no address; {remedy}"))
-            })?;
-            *text = address.to_canonical().to_string();
-        }
-    }
-    Ok(())
 }
 
 /// The number that a text says.

@@ -7,9 +7,37 @@ use proptest::proptest;
 use super::*;
 
 #[test]
-fn a_protocol_that_is_never_told_is_a_mistake() {
-    let error = Expression::parse("proto() == 'tls'").unwrap_err();
-    assert!(error.to_string().contains("never 'tls'"), "{error}");
+fn a_text_that_a_fact_never_equals_gives_a_warning() {
+    for (condition, expected, at, what) in [
+        ("client_ip() == '10.0.0.0/8'", true, 15, "read as a range"),
+        ("client_ip() != '10.0.0.0/8'", false, 15, "read as a range"),
+        ("'10.2.0.0/16' == client_ip()", false, 0, "read as a range"),
+        ("client_ip() in ['::1', '10.1.0.0/16']", true, 23, "incidr("),
+        (
+            "server_ip() == 'localhost'",
+            false,
+            15,
+            "server_ip() is never",
+        ),
+        (
+            "client_ip() != '10.1.2.*'",
+            true,
+            15,
+            "client_ip() is never",
+        ),
+        ("client_ip() not in ['']", true, 20, "client_ip() is never"),
+        ("proto() == 'tls'", false, 11, "never 'tls'"),
+        ("type() != 'AAA'", true, 10, "never 'AAA'"),
+        ("port() == 'dns'", false, 10, "'dns' is not a number"),
+    ] {
+        let (read, warnings) = Expression::parse_with_warnings(condition).expect(condition);
+        assert_eq!(holds(&read), expected, "{condition}");
+        let [warning] = warnings.as_slice() else {
+            panic!("{condition}: {warnings:?}");
+        };
+        assert!(warning.what.contains(what), "{condition}: {warning:?}");
+        assert_eq!(warning.at, at, "{condition}");
+    }
 }
 
 #[test]
@@ -39,6 +67,9 @@ fn conditions_are_about_the_query() {
         ("type() in ['A', 'AAAA']", true),
         ("type() not in ['MX', 'TXT', 'SRV']", true),
         ("type() in []", false),
+        ("type() in ['CERT', 'TYPE28',]", true),
+        ("client_ip() == '[::ffff:10.1.2.3]'", true),
+        ("name() matches `^[\\w-.]+$`", true),
         ("class() == 'IN'", true),
         ("proto() == 'udp' && type() == 'A'", false),
         ("proto() == 'tcp' || type() == 'AAAA'", true),
@@ -79,12 +110,11 @@ fn a_mistake_has_its_place_and_a_remedy() {
         ("type()", 0, "neither true nor false"),
         ("!type() == 'A'", 0, "write !(...) around it"),
         ("type() == 7", 7, "cannot be compared"),
-        ("port() == 'dns'", 10, "'dns' is no number"),
+        ("port() < 'dns'", 9, "'dns' is no number"),
         ("type() in 'A'", 10, "a list is expected here"),
         ("type() not 'A'", 11, "'in', 'matches'"),
         ("name() matches '('", 15, "error parsing regexp"),
         ("name() matches name()", 15, "a text in quotes is expected"),
-        ("client_ip() == '10.0.0.0/8'", 15, "is no address"),
         (
             "incidr('10.0.0.0/8', client_ip())",
             7,

@@ -2,6 +2,7 @@
 //! same forms.
 
 use crate::diagnostic::Sink;
+use crate::directive::cache;
 use crate::directive::hosts;
 use crate::directive::view;
 use crate::env::Env;
@@ -17,7 +18,6 @@ use crate::token::Directive;
 use crate::token::Property as Line;
 use crate::token::Token;
 use crate::toml::keys_of;
-use crate::words::parse_integer;
 
 /// A table: its keys, in their order.
 pub(super) type Table = Vec<(String, Value)>;
@@ -145,10 +145,7 @@ impl Draft<'_> {
                 Some(property) if !matches!(property.value, Kind::None | Kind::Lines) => {
                     self.property(property, rest)?
                 }
-                found => {
-                    self.other(found, name, rest)?;
-                    &[]
-                }
+                found => self.other(found, name, rest)?,
             };
             let Some((next, others)) = rest.split_first() else {
                 return Some(());
@@ -157,23 +154,29 @@ impl Draft<'_> {
         }
     }
 
-    /// Writes a line that has no key of its own.
-    fn other(&mut self, found: Option<&Property>, name: &Token, rest: &[Token]) -> Option<()> {
+    /// Writes a line that has no key of its own; gives the words that are left.
+    fn other<'w>(
+        &mut self,
+        found: Option<&Property>,
+        name: &Token,
+        rest: &'w [Token],
+    ) -> Option<&'w [Token]> {
         let mut properties = self.form.properties.iter();
         if let Some(lines) = properties.find(|one| matches!(one.value, Kind::Lines)) {
             let line = line_of(std::iter::once(name).chain(rest))?;
             self.put(lines.key?, Value::Lines(vec![line]));
-            return Some(());
+            return Some(&[]);
         }
         let mut arguments = self.form.arguments.iter();
         let argument = arguments.find(|part| Some(part.key) == found.map(Property::name));
         // What is accepted, and no property, does nothing.
         if let Some(argument) = argument {
             // It says the same as the argument of its name.
-            let [word] = rest else { return None };
+            let (word, others) = rest.split_first()?;
             self.put(argument.key, Value::Word(word.text.clone()));
+            return Some(others);
         }
-        Some(())
+        Some(&[])
     }
 
     /// Writes a property; gives the words that are none of its own.
@@ -252,7 +255,11 @@ impl Draft<'_> {
                     (part, Value::Word(word.text.clone()))
                 }
             } else {
-                let part = by_place.find(|part| self.takes(part, word, before))?;
+                // The directive ignores surplus words. If it does not, the caller finds that
+                // the table means something else.
+                let Some(part) = by_place.find(|part| self.takes(part, word, before)) else {
+                    break;
+                };
                 if part.word == PartWord::One {
                     rest = others;
                     (part, Value::Word(word.text.clone()))
@@ -272,9 +279,9 @@ impl Draft<'_> {
     /// Whether a word is the part, which may have been left out.
     fn takes(&self, part: &Part, word: &Token, before: &str) -> bool {
         match (self.form.name(), part.key) {
-            // A number, and no zone.
+            // A number or a duration, and no zone.
             ("cache", "ttl") if self.table.is_empty() && part.missing == Missing::Nothing => {
-                parse_integer(&self.replaced(word)).is_some()
+                cache::is_ttl(&self.replaced(word))
             }
             ("cache", "duration") => !matches!(word.text.as_str(), "immediate" | "verify"),
             _ => match part.missing {

@@ -10,6 +10,7 @@ use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
 use crate::form::Shape;
+use crate::mnemonic;
 use crate::position::Located;
 use crate::scope::Scope;
 use crate::token::Directive;
@@ -104,10 +105,10 @@ fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
         if AclAction::parse(&section.text).is_some() {
             break;
         }
-        match section.text.as_str() {
+        match section.text.to_ascii_lowercase().as_str() {
             "type" => {
                 for token in section_of(words)? {
-                    let found = token.text.parse().map_err(|_| {
+                    let found = mnemonic::record_type(&token.text).ok_or_else(|| {
                         words.error_at(token, format!("invalid RR type {}", token.text))
                     })?;
                     policy.types.push(found);
@@ -118,8 +119,9 @@ fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
                     policy.networks.push(network(words, token)?);
                 }
             }
-            other => {
-                let message = format!("unexpected token {other:?}; expect 'type' or 'net'");
+            _ => {
+                let word = &section.text;
+                let message = format!("unexpected token {word:?}; expect 'type' or 'net'");
                 return Err(words.error_at(section, message));
             }
         }
@@ -131,8 +133,8 @@ fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
 fn section_of<'a>(words: &mut Words<'a>) -> Result<Vec<&'a Token>, ConfigError> {
     let name = words.expect()?;
     let ends = |token: &Token| {
-        let text = token.text.as_str();
-        matches!(text, "type" | "net") || AclAction::parse(text).is_some()
+        let text = token.text.to_ascii_lowercase();
+        matches!(text.as_str(), "type" | "net") || AclAction::parse(&text).is_some()
     };
     let mut found = Vec::new();
     while let Some(token) = words.peek().filter(|token| !ends(token)) {
@@ -154,7 +156,7 @@ fn section_of<'a>(words: &mut Words<'a>) -> Result<Vec<&'a Token>, ConfigError> 
 impl AclAction {
     /// Reads the name of an action.
     fn parse(text: &str) -> Option<Self> {
-        Some(match text {
+        Some(match text.to_ascii_lowercase().as_str() {
             "allow" => Self::Allow,
             "block" => Self::Block,
             "filter" => Self::Filter,

@@ -1,6 +1,5 @@
 //! `any`: questions of type ANY get one small record.
 
-use crate::directive::debug;
 use crate::form::Form;
 use crate::position::Located;
 use crate::scope::Scope;
@@ -16,5 +15,10 @@ pub(crate) fn note((): &()) -> String {
 
 /// Reads the occurrences of `any`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<()>> {
-    debug::setup(scope, written)
+    for directive in written {
+        scope.warn_of_arguments(directive);
+        scope.ignore_properties(directive);
+    }
+    let first = written.first()?;
+    Some(Located::new((), &first.name.position))
 }

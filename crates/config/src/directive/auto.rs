@@ -66,15 +66,11 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             zones: scope.sink.keep(zones).unwrap_or_default(),
             reload: Some(DEFAULT_RELOAD),
         };
-        let mut is_named = false;
         scope.properties(directive, |words, scope| {
             match words.current().text.as_str() {
-                "directory" => {
-                    is_named = true;
-                    read_directory(words, scope, &mut auto)
-                }
+                "directory" => read_directory(words, scope, &mut auto),
                 "reload" => {
-                    auto.reload = read_reload(words)?;
+                    auto.reload = read_reload(words, scope)?;
                     Ok(())
                 }
                 // Aliases are followed anyway.
@@ -85,11 +81,11 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
                 _ => Err(words.unknown_property()),
             }
         });
-        if !is_named {
-            scope.error_at(
-                &directive.name,
-                "no directory: write 'directory DIRECTORY' into the braces",
-            );
+        if auto.path.as_os_str().is_empty() {
+            let message = "'auto' has no directory and serves no zones: remove it, or write \
+                           'directory DIRECTORY' into its braces";
+            scope.warn_at(&directive.name, message);
+            continue;
         }
         directories.push(Located::new(auto, &directive.name.position));
     }
@@ -103,42 +99,41 @@ fn read_directory(
     auto: &mut ZoneDirectory,
 ) -> Result<(), ConfigError> {
     let directory = words.expect()?;
-    if directory.text.is_empty() {
-        return Err(words.error("the name of the directory is empty"));
-    }
-    auto.path = scope.path(&directory.text);
-    if !auto.path.exists() {
-        let message = format!("Directory does not exist: {}", auto.path.display());
-        scope.sink.warn(&directory.position, message);
+    // An empty word, as an unset variable gives, must not stand for the root directory.
+    if !directory.text.is_empty() {
+        auto.path = scope.path(&directory.text);
+        if !auto.path.exists() {
+            let message = format!("Directory does not exist: {}", auto.path.display());
+            scope.sink.warn(&directory.position, message);
+        }
     }
     let Some(expression) = words.take() else {
         return Ok(());
     };
-    let groups = pattern::check(words, expression)?;
+    let regex = pattern::compile(words, expression)?;
     let template = words.expect()?;
     words.end()?;
-    check_template(words, template, groups)?;
-    auto.pattern.clone_from(&expression.text);
+    warn_about_template(scope, template, regex.captures_len());
+    auto.pattern = regex.to_string();
     auto.template.clone_from(&template.text);
     Ok(())
 }
 
-/// Checks that a template has groups of the expression alone, and one at least: all
-/// files would be of one zone otherwise.
-fn check_template(words: &Words<'_>, template: &Token, groups: usize) -> Result<(), ConfigError> {
+/// Warns about a template that uses no group, or one that the expression does not have.
+fn warn_about_template(scope: &mut Scope<'_>, template: &Token, groups: usize) {
     let parts = template.text.split('{').skip(1);
     let numbers = parts.filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok());
-    let numbers: Vec<usize> = numbers.collect();
-    if let Some(number) = numbers.iter().find(|number| **number >= groups) {
-        let message = format!("the expression has no group {number}: put '(' and ')' around it");
-        return Err(words.error_at(template, message));
-    }
-    if numbers.is_empty() {
-        let message = format!(
-            "'{}' is the same for each file: write {{1}} for what the first group finds",
+    let message = match numbers.max() {
+        Some(number) if number < groups => return,
+        Some(number) => format!(
+            "the expression has no group {number}, so {{{number}}} is empty: put '(' and ')' \
+             around the part that is meant"
+        ),
+        None => format!(
+            "'{}' is the same for each file, so only one file is served: write {{1}} for what \
+             the first group finds",
             template.text
-        );
-        return Err(words.error_at(template, message));
-    }
-    Ok(())
+        ),
+    };
+    scope.warn_at(template, message);
 }

@@ -20,7 +20,7 @@ pub(crate) fn note(octets: &u16) -> String {
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<u16>> {
     let directive = scope.last(written)?;
     let octets = read(&mut Words::arguments(scope.plugin, directive));
-    scope.no_properties(directive);
+    scope.ignore_properties(directive);
     let octets = scope.sink.keep(octets)?;
     Some(Located::new(octets, &directive.name.position))
 }

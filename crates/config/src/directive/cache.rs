@@ -203,44 +203,62 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 /// Reads `[TTL] [ZONES…]`.
 fn read_arguments(
     words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    scope: &mut Scope<'_>,
     cache: &mut Cache,
 ) -> Result<(), ConfigError> {
-    if let Some(ttl) = words.peek().and_then(|token| parse_integer(&token.text)) {
-        words.take();
-        let ttl = positive_ttl(words, words.current(), ttl)?;
-        cache.success.max_ttl = ttl;
-        cache.denial.max_ttl = ttl;
-    } else if let Some(token) = words.peek()
-        && token.text.starts_with(|c: char| c.is_ascii_digit())
-        && let Ok(duration) = SignedDuration::parse(&token.text)
-    {
-        let seconds = duration.non_negative().unwrap_or_default().as_secs();
-        return Err(words.error_at(
-            token,
-            format!(
-                "'{}' would be read as a zone: the TTL is in seconds (write {seconds})",
-                token.text
-            ),
-        ));
+    if let Some(token) = words.peek() {
+        let text = &token.text;
+        let mut seconds = parse_integer(text);
+        if seconds.is_none()
+            && let Some(duration) = ttl_with_unit(text)
+        {
+            let whole = i64::try_from(duration.as_secs()).unwrap_or(i64::MAX).max(1);
+            let message = format!(
+                "'{text}' is read as a TTL of {whole} s, but CoreDNS takes it for a zone and \
+                 caches nothing: write {whole}"
+            );
+            scope.warn_at(token, message);
+            seconds = Some(whole);
+        }
+        if let Some(seconds) = seconds {
+            words.take();
+            let ttl = positive_ttl(words, scope, token, seconds)?;
+            cache.success.max_ttl = ttl;
+            cache.denial.max_ttl = ttl;
+        } else if text.starts_with(|c: char| c.is_ascii_digit()) && !text.contains(['.', ':']) {
+            let message = format!(
+                "'{text}' is read as a zone, and other names are not cached: a TTL is a number \
+                 of seconds"
+            );
+            scope.warn_at(token, message);
+        }
     }
-    let tokens = words.rest();
-    cache.zones = scope.zones_or_own(words, tokens)?;
+    let zones = scope.valid_zones(words.rest());
+    cache.zones = zones.unwrap_or_else(|| scope.zones.to_vec());
     Ok(())
+}
+
+/// Returns whether the first argument is a TTL rather than a zone.
+pub(crate) fn is_ttl(text: &str) -> bool {
+    parse_integer(text).is_some() || ttl_with_unit(text).is_some()
+}
+
+fn ttl_with_unit(text: &str) -> Option<Duration> {
+    SignedDuration::parse(text).ok()?.non_negative()
 }
 
 /// Reads one property.
 fn read_property(
     words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    scope: &mut Scope<'_>,
     cache: &mut Cache,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
-        "success" => cache.success = read_store(words, cache.success)?,
-        "denial" => cache.denial = read_store(words, cache.denial)?,
+        "success" => cache.success = read_store(words, scope, cache.success)?,
+        "denial" => cache.denial = read_store(words, scope, cache.denial)?,
         "max_size" => cache.max_size = Some(read_max_size(words)?),
         // None is enough to be popular: CoreDNS fetches nothing then.
-        "prefetch" => cache.prefetch = Some(read_prefetch(words)?).filter(|p| p.amount > 0),
+        "prefetch" => cache.prefetch = Some(read_prefetch(words, scope)?).filter(|p| p.amount > 0),
         "serve_stale" => cache.serve_stale = read_serve_stale(words)?,
         "servfail" => {
             cache.servfail = words.duration("caching SERVFAIL responses")?;
@@ -275,18 +293,25 @@ fn read_property(
 }
 
 /// Reads `CAPACITY [TTL] [MINTTL]`.
-fn read_store(words: &mut Words<'_>, default: CacheStore) -> Result<CacheStore, ConfigError> {
+fn read_store(
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+    default: CacheStore,
+) -> Result<CacheStore, ConfigError> {
+    let token = words.expect()?;
+    let capacity = scope.clamp(token, words.integer_of(token)?, 0..=u32::MAX);
     let mut store = CacheStore {
-        capacity: words.count("cache capacity")?,
+        capacity: usize::try_from(capacity).unwrap_or(usize::MAX),
         ..default
     };
     if let Some(token) = words.take() {
-        store.max_ttl = positive_ttl(words, token, words.integer_of(token)?)?;
+        store.max_ttl = positive_ttl(words, scope, token, words.integer_of(token)?)?;
     }
     if words.peek().is_some() {
-        store.min_ttl = words.count("cache min TTL")?;
+        let ttl = words.count("cache min TTL")?;
+        store.min_ttl = scope.clamp(words.current(), ttl, 0..=u32::MAX);
     }
-    words.end()?;
+    scope.ignore_rest(words);
     Ok(store)
 }
 
@@ -304,15 +329,15 @@ fn read_max_size(words: &mut Words<'_>) -> Result<u64, ConfigError> {
 }
 
 /// Reads `AMOUNT [DURATION] [PERCENTAGE%]`.
-fn read_prefetch(words: &mut Words<'_>) -> Result<Prefetch, ConfigError> {
+fn read_prefetch(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Prefetch, ConfigError> {
     let amount = words.count("prefetch amount")?;
     let mut prefetch = Prefetch {
         amount,
         duration: Duration::from_secs(60),
         percentage: 10,
     };
-    if words.peek().is_some() {
-        prefetch.duration = words.duration("prefetch duration")?;
+    if let Some(token) = words.take() {
+        prefetch.duration = scope.duration_or_zero(words, token)?;
     }
     if let Some(token) = words.take() {
         let number = token.text.strip_suffix('%').ok_or_else(|| {
@@ -427,18 +452,17 @@ fn read_disable(
 }
 
 /// A TTL in seconds, which must be at least 1.
-fn positive_ttl(words: &Words<'_>, token: &Token, ttl: i64) -> Result<u32, ConfigError> {
-    u32::try_from(ttl)
-        .ok()
-        .filter(|ttl| *ttl > 0)
-        .ok_or_else(|| {
-            let message = if ttl > 0 {
-                format!("cache TTL is too large: {ttl}")
-            } else {
-                format!("cache TTL can not be zero or negative: {ttl}")
-            };
-            words.error_at(token, message)
-        })
+fn positive_ttl(
+    words: &Words<'_>,
+    scope: &mut Scope<'_>,
+    token: &Token,
+    ttl: i64,
+) -> Result<u32, ConfigError> {
+    if ttl <= 0 {
+        let message = format!("cache TTL can not be zero or negative: {ttl}");
+        return Err(words.error_at(token, message));
+    }
+    Ok(scope.clamp(token, ttl, 1..=u32::MAX))
 }
 
 /// A duration of whole seconds.

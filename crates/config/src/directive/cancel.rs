@@ -22,7 +22,7 @@ pub(crate) fn note(after: &Duration) -> String {
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Duration>> {
     let directive = scope.last(written)?;
     let duration = read(&mut Words::arguments(scope.plugin, directive));
-    scope.no_properties(directive);
+    scope.ignore_properties(directive);
     let duration = scope.sink.keep(duration)?;
     Some(Located::new(duration, &directive.name.position))
 }

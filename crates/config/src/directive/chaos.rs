@@ -34,7 +34,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     let mut words = Words::arguments(scope.plugin, directive);
     let version = words.take().map(|token| token.text.clone());
     let authors = words.rest().iter().map(|token| token.text.clone());
-    scope.no_properties(directive);
+    scope.ignore_properties(directive);
     let chaos = Chaos {
         version: version.filter(|version| !version.is_empty()),
         authors: authors.collect(),

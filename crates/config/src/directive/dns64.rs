@@ -63,7 +63,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             "allow_ipv4" => dns64.allow_ipv4 = true,
             _ => return Err(words.unknown_property()),
         }
-        words.end()
+        Ok(())
     });
     Some(Located::new(dns64, &directive.name.position))
 }

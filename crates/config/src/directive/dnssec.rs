@@ -81,15 +81,20 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
                 };
             }
             "cds" => dnssec.has_cds = true,
-            "cache_capacity" => dnssec.cache_capacity = words.count("cache_capacity")?,
+            "cache_capacity" => {
+                let token = words.expect()?;
+                dnssec.cache_capacity = scope.clamp(token, words.integer_of(token)?, 0..=u32::MAX);
+            }
             _ => return Err(words.unknown_property()),
         }
         Ok(())
     });
     if !has_keys {
-        let message = "no key: make one with 'dnssec-keygen -a 13 -f KSK ZONE', and write \
-                       'key file KEY' into the braces";
-        scope.error_at(&directive.name, message);
+        let message = "'dnssec' has no key, so it signs nothing, and it never validates: remove \
+                       it, or make a key with 'dnssec-keygen -a 13 -f KSK ZONE' and write \
+                       'key file KEY' into its braces";
+        scope.warn_at(&directive.name, message);
+        return None;
     }
     Some(Located::new(dnssec, &directive.name.position))
 }

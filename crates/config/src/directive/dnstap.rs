@@ -89,25 +89,34 @@ impl fmt::Display for DnstapEndpoint {
 
 /// Reads one occurrence.
 fn read(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Dnstap>> {
-    let read = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
-    let mut dnstap = scope.sink.keep(read)?;
-    scope.properties(directive, |words, _| {
+    let mut words = Words::arguments(scope.plugin, directive);
+    let first = scope.sink.keep(words.expect())?;
+    let endpoint = match read_endpoint(&first.text, scope) {
+        Ok(endpoint) => endpoint,
+        Err(reason) => {
+            scope.warn_at(first, format!("{reason}; this 'dnstap' is ignored"));
+            return None;
+        }
+    };
+    let mut dnstap = scope.sink.keep(read_arguments(&mut words, endpoint))?;
+    scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "identity" => dnstap.identity = Some(words.expect()?.text.clone()),
             "version" => dnstap.version = Some(words.expect()?.text.clone()),
             "extra" => dnstap.extra.clone_from(&words.expect()?.text),
-            "skipverify" | "tls" => return Err(words.error(VERIFIED)),
-            _ => return Err(words.unknown_property()),
+            "skipverify" | "tls" => {
+                scope.warn_at(words.current(), VERIFIED);
+                words.rest();
+            }
+            _ => scope.ignore_property(words),
         }
-        words.end()
+        Ok(())
     });
     Some(Located::new(dnstap, &directive.name.position))
 }
 
-/// Reads the arguments.
-fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<Dnstap, ConfigError> {
-    let endpoint =
-        read_endpoint(&words.expect()?.text, scope).map_err(|error| words.error(error))?;
+/// Reads the arguments after the endpoint.
+fn read_arguments(words: &mut Words<'_>, endpoint: DnstapEndpoint) -> Result<Dnstap, ConfigError> {
     let full = words.peek().is_some_and(|it| it.text == "full") && words.take().is_some();
     let mut number = || {
         let Some(token) = words.take() else {
@@ -155,5 +164,5 @@ fn read_endpoint(text: &str, scope: &Scope<'_>) -> Result<DnstapEndpoint, String
 }
 
 /// What is said of CoreDNS's properties about TLS.
-const VERIFIED: &str = "a collector is verified by the authorities of the system: leave this line \
-                        out, and name a private authority in SSL_CERT_FILE";
+const VERIFIED: &str = "this line is ignored: the collector is always verified with the system's CA \
+                        certificates; name a private authority in SSL_CERT_FILE";

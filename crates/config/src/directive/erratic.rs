@@ -46,17 +46,18 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         duration: Duration::from_millis(100),
     };
     let mut drop = None;
-    scope.properties(directive, |words, _| {
+    scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "drop" => drop = Some(amount(words)?),
             "truncate" => erratic.truncate = amount(words)?,
             "delay" => {
                 erratic.delay = amount(words)?;
-                if words.left() > 0 {
-                    erratic.duration = words.duration("delay")?;
-                    if erratic.duration > MAX_DELAY {
-                        return Err(words.error(format!("delay is {MAX_DELAY:?} at most")));
+                if let Some(token) = words.take() {
+                    let duration = scope.duration_or_zero(words, token)?;
+                    if duration > MAX_DELAY {
+                        scope.warn_at(token, format!("the delay is limited to {MAX_DELAY:?}"));
                     }
+                    erratic.duration = duration.min(MAX_DELAY);
                 }
             }
             _ => return Err(words.unknown_property()),

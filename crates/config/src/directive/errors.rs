@@ -76,18 +76,20 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     let arguments = read_arguments(&mut Words::arguments(scope.plugin, directive));
     scope.sink.keep(arguments);
     let mut log = ErrorLog::default();
-    scope.properties(directive, |words, _| match words.current().text.as_str() {
-        "stacktrace" => {
-            log.stacktrace = true;
-            words.end()
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "stacktrace" => {
+                log.stacktrace = true;
+                Ok(())
+            }
+            "consolidate" => {
+                let position = words.current().position.clone();
+                log.consolidate
+                    .push(Located::new(read_consolidate(words, scope)?, &position));
+                Ok(())
+            }
+            _ => Err(words.unknown_property()),
         }
-        "consolidate" => {
-            let position = words.current().position.clone();
-            log.consolidate
-                .push(Located::new(read_consolidate(words)?, &position));
-            Ok(())
-        }
-        _ => Err(words.unknown_property()),
     });
     Some(Located::new(log, &directive.name.position))
 }
@@ -104,17 +106,19 @@ fn read_arguments(words: &mut Words<'_>) -> Result<(), ConfigError> {
 }
 
 /// Reads `DURATION REGEXP [LEVEL] [show_first]`.
-fn read_consolidate(words: &mut Words<'_>) -> Result<Consolidate, ConfigError> {
+fn read_consolidate(
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+) -> Result<Consolidate, ConfigError> {
     let [period, pattern, options @ ..] = words.rest() else {
         return Err(words.argument_error());
     };
     let mut consolidate = Consolidate {
-        period: words.duration_of(period, "consolidate period")?,
-        pattern: pattern.text.clone(),
+        period: scope.duration_or_zero(words, period)?,
+        pattern: read_pattern(words, pattern)?,
         level: ReportLevel::default(),
         show_first: false,
     };
-    check_pattern(words, pattern)?;
     let mut has_level = false;
     for option in options {
         let level = match option.text.as_str() {
@@ -152,8 +156,8 @@ fn read_consolidate(words: &mut Words<'_>) -> Result<Consolidate, ConfigError> {
     Ok(consolidate)
 }
 
-/// Checks that a pattern compiles.
-fn check_pattern(words: &Words<'_>, pattern: &Token) -> Result<(), ConfigError> {
+/// Reads a pattern that compiles.
+fn read_pattern(words: &Words<'_>, pattern: &Token) -> Result<String, ConfigError> {
     let length = pattern.text.chars().count();
     if length > MAX_PATTERN {
         return Err(words.error_at(
@@ -161,7 +165,7 @@ fn check_pattern(words: &Words<'_>, pattern: &Token) -> Result<(), ConfigError> 
             format!("consolidate pattern of {length} characters is longer than {MAX_PATTERN}"),
         ));
     }
-    pattern::check(words, pattern).map(|_| ())
+    Ok(pattern::compile(words, pattern)?.to_string())
 }
 
 /// Longest pattern, in characters.

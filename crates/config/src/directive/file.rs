@@ -48,7 +48,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         let Some(mut file) = scope.sink.keep(file) else {
             continue;
         };
-        scope.properties(directive, |words, _| read_property(words, &mut file));
+        scope.properties(directive, |words, scope| {
+            read_property(words, scope, &mut file)
+        });
         files.push(Located::new(file, &directive.name.position));
     }
     files
@@ -70,9 +72,13 @@ fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<ZoneFile, 
 }
 
 /// Reads one property.
-fn read_property(words: &mut Words<'_>, file: &mut ZoneFile) -> Result<(), ConfigError> {
+fn read_property(
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+    file: &mut ZoneFile,
+) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
-        "reload" => file.reload = read_reload(words)?,
+        "reload" => file.reload = read_reload(words, scope)?,
         // The content decides anyway.
         "reload_by_mtime" => words.end()?,
         "fallthrough" => file.fallthrough = Some(Fallthrough::read(words)?),
@@ -86,9 +92,12 @@ fn read_property(words: &mut Words<'_>, file: &mut ZoneFile) -> Result<(), Confi
 }
 
 /// Reads `DURATION`; zero for never.
-pub(crate) fn read_reload(words: &mut Words<'_>) -> Result<Option<Duration>, ConfigError> {
+pub(crate) fn read_reload(
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+) -> Result<Option<Duration>, ConfigError> {
     let interval = words.duration("reload")?;
-    words.end()?;
+    scope.end_property(words);
     Ok(Some(interval).filter(|interval| !interval.is_zero()))
 }
 

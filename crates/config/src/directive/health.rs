@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::address::ListenAddress;
+use crate::address::split_host_port;
 use crate::diagnostic::ConfigError;
 use crate::form::Form;
 use crate::form::Part;
@@ -30,7 +31,7 @@ pub struct Health {
 /// Reads the occurrences of `health`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Health>> {
     let directive = scope.last(written)?;
-    let address = read_address(&mut Words::arguments(scope.plugin, directive));
+    let address = read_endpoint(directive, scope);
     let address = scope
         .sink
         .keep(address)
@@ -40,21 +41,49 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         address,
         lameduck: Duration::ZERO,
     };
-    scope.properties(directive, |words, _| match words.current().text.as_str() {
-        "lameduck" => {
-            let token = words.expect()?;
-            health.lameduck = words.duration_of(token, "lameduck").map_err(|error| {
-                words.error(format!(
-                    "unable to parse lameduck duration value: '{}' : {}",
-                    token.text,
-                    error.message()
-                ))
-            })?;
-            words.end()
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "lameduck" => {
+                let token = words.expect()?;
+                health.lameduck = scope.duration_or_zero(words, token).map_err(|error| {
+                    words.error(format!(
+                        "unable to parse lameduck duration value: '{}' : {}",
+                        token.text,
+                        error.message()
+                    ))
+                })?;
+                words.end()
+            }
+            _ => Err(words.unknown_property()),
         }
-        _ => Err(words.unknown_property()),
     });
     Some(Located::new(health, &directive.name.position))
+}
+
+/// Reads the `[ADDRESS]` of one of CoreDNS's HTTP endpoints, whose port may also be empty or
+/// the name of a service.
+pub(crate) fn read_endpoint(
+    directive: &Directive,
+    scope: &mut Scope<'_>,
+) -> Result<Option<ListenAddress>, ConfigError> {
+    let mut words = Words::arguments(scope.plugin, directive);
+    if let [token] = directive.arguments.as_slice()
+        && let Ok((host, port)) = split_host_port(&token.text)
+        && let Some((_, number)) = SERVICES.iter().find(|(name, _)| *name == port)
+    {
+        if port.is_empty() {
+            let message = format!(
+                "'{}' has no port, so the system chooses one: write the port after the colon",
+                token.text
+            );
+            scope.warn_at(token, message);
+        }
+        return Ok(Some(ListenAddress {
+            host: host.to_owned(),
+            port: *number,
+        }));
+    }
+    read_address(&mut words)
 }
 
 /// Reads the one argument of an HTTP endpoint, `[ADDRESS]`.
@@ -67,3 +96,6 @@ pub(crate) fn read_address(words: &mut Words<'_>) -> Result<Option<ListenAddress
     words.end()?;
     Ok(Some(address))
 }
+
+/// The ports that are not written as numbers.
+const SERVICES: [(&str, u16); 4] = [("", 0), ("http", 80), ("https", 443), ("http-alt", 8080)];

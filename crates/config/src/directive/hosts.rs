@@ -134,7 +134,8 @@ fn read_arguments(
         .partition(|token| is_further_file(&token.text));
     for token in first.into_iter().chain(files) {
         if token.text.is_empty() {
-            return Err(words.error_at(token, "the name of the hosts file is empty"));
+            scope.warn_at(token, "the name of the hosts file is empty; it is ignored");
+            continue;
         }
         let path = scope.path(&token.text);
         if !token.text.contains(['*', '?', '[']) && !path.exists() {
@@ -143,7 +144,7 @@ fn read_arguments(
         }
         hosts.files.push(path);
     }
-    if hosts.files.is_empty() {
+    if first.is_none() {
         hosts.files.push(PathBuf::from(DEFAULT_FILE));
     }
     let zones: Vec<Token> = zones.into_iter().cloned().collect();
@@ -175,11 +176,11 @@ fn read_property(
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "fallthrough" => hosts.fallthrough = Some(Fallthrough::read(words)?),
-        "no_reverse" => {
-            hosts.reverse = false;
-            words.end()?;
+        "no_reverse" => hosts.reverse = false,
+        "ttl" => {
+            hosts.ttl = read_ttl(words)?;
+            scope.end_property(words);
         }
-        "ttl" => hosts.ttl = read_ttl(words)?,
         "reload" => hosts.reload = read_reload(words)?,
         "unknown_action" => {
             let token = words.expect()?;
@@ -252,7 +253,6 @@ fn read_ttl(words: &mut Words<'_>) -> Result<u32, ConfigError> {
         .text
         .parse()
         .map_err(|_| words.error("ttl needs a number of second"))?;
-    words.end()?;
     u32::try_from(ttl)
         .ok()
         .filter(|ttl| (1..=65535).contains(ttl))

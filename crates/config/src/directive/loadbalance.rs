@@ -64,21 +64,26 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         policy,
         prefer: Vec::new(),
     };
-    scope.properties(directive, |words, _| match words.current().text.as_str() {
-        "prefer" => {
-            for token in words.some()? {
-                balance.prefer.push(network(words, token)?);
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "prefer" => {
+                for token in words.some()? {
+                    balance.prefer.push(network(words, token)?);
+                }
+                Ok(())
             }
-            Ok(())
+            "reload" => {
+                let LoadBalancePolicy::Weighted { reload, .. } = &mut balance.policy else {
+                    let message = "reload is ignored: it belongs to 'loadbalance weighted FILE'";
+                    scope.warn_at(words.current(), message);
+                    words.take();
+                    return Ok(());
+                };
+                *reload = Some(words.duration("reload")?).filter(|interval| !interval.is_zero());
+                words.end()
+            }
+            _ => Err(words.unknown_property()),
         }
-        "reload" => {
-            let LoadBalancePolicy::Weighted { reload, .. } = &mut balance.policy else {
-                return Err(words.error("reload belongs to 'loadbalance weighted FILE'"));
-            };
-            *reload = Some(words.duration("reload")?).filter(|interval| !interval.is_zero());
-            words.end()
-        }
-        _ => Err(words.unknown_property()),
     });
     Some(Located::new(balance, &directive.name.position))
 }

@@ -76,20 +76,18 @@ pub(crate) fn note(rule: &LogRule) -> String {
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<LogRule>> {
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
-        let rule = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
+        let (names, format) = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
         let mut classes = BTreeSet::new();
         scope.properties(directive, |words, _| match words.current().text.as_str() {
             "class" => read_classes(words, &mut classes),
             _ => Err(words.unknown_property()),
         });
-        if let Some((names, format)) = scope.sink.keep(rule) {
-            let rule = LogRule {
-                names,
-                format,
-                classes,
-            };
-            rules.push(Located::new(rule, &directive.name.position));
-        }
+        let rule = LogRule {
+            names,
+            format,
+            classes,
+        };
+        rules.push(Located::new(rule, &directive.name.position));
     }
     rules
 }
@@ -104,29 +102,22 @@ pub(crate) fn everything() -> LogRule {
 }
 
 /// Reads `[NAMES…] [FORMAT]`.
-fn read_arguments(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-) -> Result<(Vec<Name>, String), ConfigError> {
+fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> (Vec<Name>, String) {
     let tokens = words.rest();
     let format_at = tokens.iter().position(|token| token.text.contains('{'));
     let (names, format) = tokens.split_at(format_at.unwrap_or(tokens.len()));
     if let ([], [first, ..]) = (names, format) {
-        return Err(words.error_at(
-            first,
-            format!(
-                "'{}' stands where a name is expected: write 'log . FORMAT'",
-                first.text
-            ),
-        ));
+        let message = format!(
+            "'{}' is read as the format, but CoreDNS may take it for a name and log nothing: \
+             write 'log . FORMAT'",
+            first.text
+        );
+        scope.warn_at(first, message);
     }
-    let names = if names.is_empty() {
-        vec![Name::root()]
-    } else {
-        warn_about_names(names, scope);
-        words.zones(names)?
-    };
-    Ok((names, read_format(format, scope)))
+    warn_about_names(names, scope);
+    let names = scope.valid_zones(names);
+    let names = names.unwrap_or_else(|| vec![Name::root()]);
+    (names, read_format(format, scope))
 }
 
 /// Says which names are none of a query that comes here.

@@ -7,7 +7,6 @@ use crate::form::Part;
 use crate::position::Located;
 use crate::scope::Scope;
 use crate::token::Directive;
-use crate::words::Words;
 
 /// How it is written.
 pub(crate) const FORM: Form = Form::new("metadata [ZONES...]").arguments(&[Part::words("zones")]);
@@ -15,10 +14,7 @@ pub(crate) const FORM: Form = Form::new("metadata [ZONES...]").arguments(&[Part:
 /// Reads the occurrences of `metadata`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<()>> {
     for directive in written {
-        let mut words = Words::arguments(scope.plugin, directive);
-        let tokens = words.rest();
-        let zones = words.zones(tokens);
-        scope.sink.keep(zones);
+        scope.valid_zones(&directive.arguments);
         scope.no_properties(directive);
     }
     let first = written.first()?;

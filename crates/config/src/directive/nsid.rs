@@ -23,12 +23,13 @@ pub(crate) fn setup(
     let directive = scope.once(written)?;
     scope.no_properties(directive);
     let words = directive.arguments.iter().map(|token| token.text.as_str());
-    let name = words.collect::<Vec<_>>().join(" ");
+    let mut name = words.collect::<Vec<_>>().join(" ");
     if let Some(first) = directive.arguments.first()
         && name.len() > MAX_NAME
     {
-        let message = format!("nsid can't be longer than {MAX_NAME} octets");
-        scope.error_at(first, message);
+        let message = format!("the name is too long: only its first {MAX_NAME} bytes are sent");
+        scope.warn_at(first, message);
+        name.truncate(name.floor_char_boundary(MAX_NAME));
     }
     let name = (!name.is_empty()).then_some(name);
     Some(Located::new(name, &directive.name.position))

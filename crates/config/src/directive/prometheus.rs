@@ -1,7 +1,7 @@
 //! `prometheus`: an HTTP endpoint with the metrics.
 
 use crate::address::ListenAddress;
-use crate::directive::health::read_address;
+use crate::directive::health::read_endpoint;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
@@ -9,7 +9,6 @@ use crate::position::Located;
 use crate::scope::Scope;
 use crate::suggestion::suggestion;
 use crate::token::Directive;
-use crate::words::Words;
 
 /// How it is written.
 pub(crate) const FORM: Form = Form::new("prometheus [ADDRESS]")
@@ -34,7 +33,7 @@ pub(crate) fn note(prometheus: &Prometheus) -> String {
 /// Reads the occurrences of `prometheus`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Prometheus>> {
     let directive = scope.once(written)?;
-    let address = read_address(&mut Words::arguments(scope.plugin, directive));
+    let address = read_endpoint(directive, scope);
     let address = scope
         .sink
         .keep(address)

@@ -43,21 +43,23 @@ pub enum ProxyPolicy {
 
 /// Reads the occurrences of `proxyproto`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<ProxyProto>> {
-    let directive = scope.once(written)?;
-    scope.warn_of_arguments(directive);
+    let directive = written.first()?;
     let (mut proxies, mut has_allow) = (ProxyProto::default(), false);
-    scope.properties(directive, |words, _| {
-        match words.current().text.as_str() {
-            "allow" => {
-                has_allow = true;
-                proxies.allow.extend(networks(words)?);
+    for directive in written {
+        scope.warn_of_arguments(directive);
+        scope.properties(directive, |words, _| {
+            match words.current().text.as_str() {
+                "allow" => {
+                    has_allow = true;
+                    proxies.allow.extend(networks(words)?);
+                }
+                "default" => proxies.default = read_policy(words)?,
+                "udp_session_tracking" => return Err(words.error(NO_TRACKING)),
+                _ => return Err(words.unknown_property()),
             }
-            "default" => proxies.default = read_policy(words)?,
-            "udp_session_tracking" => return Err(words.error(NO_TRACKING)),
-            _ => return Err(words.unknown_property()),
-        }
-        words.end()
-    });
+            words.end()
+        });
+    }
     if proxies.default == ProxyPolicy::Use {
         scope
             .sink

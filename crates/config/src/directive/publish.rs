@@ -315,8 +315,7 @@ fn read_all<T>(
 /// Reads a regular expression.
 fn read_pattern(words: &mut Words<'_>) -> Result<String, ConfigError> {
     let token = words.expect()?;
-    pattern::check(words, token)?;
-    Ok(token.text.clone())
+    Ok(pattern::compile(words, token)?.to_string())
 }
 
 /// Reads a time that has bounds.

@@ -26,15 +26,11 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     let directive = scope.once(written)?;
     scope.warn_of_arguments(directive);
     let mut quic = Quic::default();
-    scope.properties(directive, |words, _| {
+    scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "max_streams" => {
                 let streams = words.count("max_streams")?;
-                if streams > MAX_STREAMS {
-                    return Err(words.error(format!(
-                        "max_streams must be {MAX_STREAMS} at most: {streams}"
-                    )));
-                }
+                let streams = scope.clamp(words.current(), streams, 0..=MAX_STREAMS);
                 quic.max_streams = NonZeroU32::new(streams);
             }
             // There is no pool: each stream is a task.

@@ -1,14 +1,13 @@
 //! `ready`: an HTTP endpoint that says every stage is ready to answer.
 
 use crate::address::ListenAddress;
-use crate::directive::health::read_address;
+use crate::directive::health::read_endpoint;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
 use crate::position::Located;
 use crate::scope::Scope;
 use crate::token::Directive;
-use crate::words::Words;
 
 /// How it is written.
 pub(crate) const FORM: Form = Form::new("ready [ADDRESS]")
@@ -37,7 +36,7 @@ pub enum Monitor {
 /// Reads the occurrences of `ready`.
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Ready>> {
     let directive = scope.once(written)?;
-    let address = read_address(&mut Words::arguments(scope.plugin, directive));
+    let address = read_endpoint(directive, scope);
     let address = scope
         .sink
         .keep(address)
@@ -47,21 +46,26 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         address,
         monitor: Monitor::default(),
     };
-    scope.properties(directive, |words, _| match words.current().text.as_str() {
-        "monitor" => {
-            let token = words.expect()?;
-            ready.monitor = match token.text.as_str() {
-                "until-ready" => Monitor::UntilReady,
-                "continuously" => Monitor::Continuously,
-                other => {
-                    return Err(words.error(format!(
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "monitor" => {
+                let token = words.expect()?;
+                ready.monitor = match token.text.as_str() {
+                    "until-ready" => Monitor::UntilReady,
+                    "continuously" => Monitor::Continuously,
+                    other => {
+                        return Err(words.error(format!(
                         "monitor type '{other}' not supported (valid: until-ready, continuously)"
                     )));
-                }
-            };
-            words.end()
+                    }
+                };
+                words.end()
+            }
+            _ => {
+                scope.ignore_property(words);
+                Ok(())
+            }
         }
-        _ => Err(words.unknown_property()),
     });
     Some(Located::new(ready, &directive.name.position))
 }

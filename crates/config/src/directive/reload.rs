@@ -35,7 +35,7 @@ pub struct Reload {
 pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Reload>> {
     let directive = scope.last(written)?;
     let reload = read(&mut Words::arguments(scope.plugin, directive));
-    scope.no_properties(directive);
+    scope.ignore_properties(directive);
     Some(Located::new(
         scope.sink.keep(reload)?,
         &directive.name.position,

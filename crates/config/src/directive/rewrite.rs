@@ -9,6 +9,7 @@ use portolan_proto::Rtype;
 use crate::diagnostic::ConfigError;
 use crate::form::Form;
 use crate::form::Shape;
+use crate::mnemonic;
 use crate::pattern;
 use crate::position::Located;
 use crate::scope::Scope;
@@ -130,14 +131,20 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 /// Reads `[continue|stop] FIELD ...`.
 fn read_rule(words: &mut Words<'_>) -> Result<Rewrite, ConfigError> {
     let mut field = words.expect()?;
-    let continues = field.text == "continue";
-    if continues || field.text == "stop" {
+    let continues = field.text.eq_ignore_ascii_case("continue");
+    if continues || field.text.eq_ignore_ascii_case("stop") {
         field = words.expect()?;
     }
-    let step = match field.text.as_str() {
+    let step = match field.text.to_ascii_lowercase().as_str() {
         "name" => read_name(words)?,
-        "type" => RewriteStep::Type(read(words, "type")?, read(words, "type")?),
-        "class" => RewriteStep::Class(read(words, "class")?, read(words, "class")?),
+        "type" => {
+            let mut next = || read(words, "type", mnemonic::record_type);
+            RewriteStep::Type(next()?, next()?)
+        }
+        "class" => {
+            let mut next = || read(words, "class", mnemonic::class);
+            RewriteStep::Class(next()?, next()?)
+        }
         "ttl" => {
             let (from, _) = read_pattern(words, 1)?;
             let (min, max) = read_range(words)?;
@@ -152,9 +159,10 @@ fn read_rule(words: &mut Words<'_>) -> Result<Rewrite, ConfigError> {
             let (from, to) = read_names(words)?;
             RewriteStep::Alias { from, to }
         }
-        other => {
+        _ => {
             let message = format!(
-                "invalid rule type {other:?} (valid: name, type, class, ttl, rcode, cname, edns0)"
+                "invalid rule type {:?} (valid: name, type, class, ttl, rcode, cname, edns0)",
+                field.text
             );
             return Err(words.error(message));
         }
@@ -163,16 +171,21 @@ fn read_rule(words: &mut Words<'_>) -> Result<Rewrite, ConfigError> {
     Ok(Rewrite { continues, step })
 }
 
-/// Reads `[KIND] FROM TO [answer auto|name FROM TO|value FROM TO]...`.
+/// Reads `[KIND] FROM TO [answer auto|name FROM TO|value FROM TO]...`. Only the first
+/// rule about the answer needs the word `answer`.
 fn read_name(words: &mut Words<'_>) -> Result<RewriteStep, ConfigError> {
     let (from, to) = read_names(words)?;
     let mut answers = Vec::new();
-    while let Some(word) = words.take() {
-        if word.text != "answer" {
-            return Err(words.error(format!("'answer' is expected, not '{}'", word.text)));
+    while let Some(word) = words.peek() {
+        let is_kind = |word: &str| matches!(word, "auto" | "name" | "value");
+        if word.text == "answer" {
+            words.take();
+        } else if answers.is_empty() || !is_kind(&word.text) {
+            let message = format!("'answer' is expected, not '{}'", word.text);
+            return Err(words.error_at(word, message));
         }
         let kind = words.peek().map(|token| token.text.as_str());
-        if matches!(kind, Some("auto" | "name" | "value")) {
+        if kind.is_some_and(is_kind) {
             words.take();
         }
         if kind == Some("auto") {
@@ -180,10 +193,10 @@ fn read_name(words: &mut Words<'_>) -> Result<RewriteStep, ConfigError> {
             continue;
         }
         let pattern = words.expect()?;
-        let groups = pattern::check(words, pattern)?;
+        let regex = pattern::compile(words, pattern)?;
         let to = words.expect()?;
-        check_groups(words, to, groups)?;
-        let (pattern, to) = (pattern.text.clone(), to.text.to_lowercase());
+        check_groups(words, to, regex.captures_len())?;
+        let (pattern, to) = (regex.to_string(), to.text.to_lowercase());
         answers.push(match kind {
             Some("value") => AnswerRule::Value(pattern, to),
             _ => AnswerRule::Name(pattern, to),
@@ -209,7 +222,7 @@ fn read_names(words: &mut Words<'_>) -> Result<(NamePattern, String), ConfigErro
 /// groups a regular expression has as well.
 fn read_pattern(words: &mut Words<'_>, others: usize) -> Result<(NamePattern, usize), ConfigError> {
     let mut token = words.expect()?;
-    let kind = match token.text.as_str() {
+    let kind = match token.text.to_ascii_lowercase().as_str() {
         "exact" => Some(NameKind::Exact),
         "prefix" => Some(NameKind::Prefix),
         "suffix" => Some(NameKind::Suffix),
@@ -224,7 +237,8 @@ fn read_pattern(words: &mut Words<'_>, others: usize) -> Result<(NamePattern, us
     }
     let kind = kind.unwrap_or(NameKind::Exact);
     let (text, groups) = if kind == NameKind::Regex {
-        (token.text.clone(), pattern::check(words, token)?)
+        let regex = pattern::compile(words, token)?;
+        (regex.to_string(), regex.captures_len())
     } else {
         (absolute(&token.text), 0)
     };
@@ -272,18 +286,22 @@ fn read_range(words: &mut Words<'_>) -> Result<(u32, u32), ConfigError> {
 
 /// Reads a response code, by name or by number.
 fn read_rcode(words: &mut Words<'_>) -> Result<Rcode, ConfigError> {
-    let token = words.expect()?;
-    let number = token.text.parse().map(Rcode);
-    number
-        .or_else(|_| token.text.parse())
-        .map_err(|_| words.error(format!("invalid rcode {:?}", token.text)))
+    read(words, "rcode", |text| {
+        text.parse()
+            .ok()
+            .map(Rcode)
+            .or_else(|| mnemonic::rcode(text))
+    })
 }
 
 /// Reads a mnemonic.
-fn read<T: std::str::FromStr>(words: &mut Words<'_>, what: &str) -> Result<T, ConfigError> {
+fn read<T>(
+    words: &mut Words<'_>,
+    what: &str,
+    parse: fn(&str) -> Option<T>,
+) -> Result<T, ConfigError> {
     let token = words.expect()?;
-    let unknown = |_| words.error(format!("invalid {what} {:?}", token.text));
-    token.text.parse().map_err(unknown)
+    parse(&token.text).ok_or_else(|| words.error(format!("invalid {what} {:?}", token.text)))
 }
 
 /// A part of a name in lower case, with a final dot, as CoreDNS compares them.

@@ -14,6 +14,7 @@ use crate::form::Missing;
 use crate::form::Part;
 use crate::form::Property;
 use crate::form::Shape;
+use crate::mnemonic;
 use crate::pattern;
 use crate::position::Located;
 use crate::scope::Scope;
@@ -76,7 +77,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         let Some(mut template) = scope.sink.keep(arguments) else {
             continue;
         };
-        scope.properties(directive, |words, _| read_property(words, &mut template));
+        scope.properties(directive, |words, scope| {
+            read_property(words, scope, &mut template)
+        });
         templates.push(Located::new(template, &directive.name.position));
     }
     templates
@@ -85,16 +88,16 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 /// Reads `CLASS TYPE [ZONES...]`.
 fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<Template, ConfigError> {
     let class = words.expect()?;
-    let class = match class.text.parse() {
-        Ok(Class::ANY) => None,
-        Ok(class) => Some(class),
-        Err(_) => return Err(words.error(format!("invalid query class {}", class.text))),
+    let class = match mnemonic::class(&class.text) {
+        Some(Class::ANY) => None,
+        Some(class) => Some(class),
+        None => return Err(words.error(format!("invalid query class {}", class.text))),
     };
     let rtype = words.expect()?;
-    let rtype = match rtype.text.parse() {
-        Ok(Rtype::ANY) => None,
-        Ok(rtype) => Some(rtype),
-        Err(_) => return Err(words.error(format!("invalid RR class {}", rtype.text))),
+    let rtype = match mnemonic::record_type(&rtype.text) {
+        Some(Rtype::ANY) => None,
+        Some(rtype) => Some(rtype),
+        None => return Err(words.error(format!("invalid RR class {}", rtype.text))),
     };
     let zones = words.rest();
     Ok(Template {
@@ -110,24 +113,27 @@ fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<Template, 
 }
 
 /// Reads a property.
-fn read_property(words: &mut Words<'_>, template: &mut Template) -> Result<(), ConfigError> {
+fn read_property(
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+    template: &mut Template,
+) -> Result<(), ConfigError> {
     let section = match words.current().text.as_str() {
         "answer" => Section::Answer,
         "authority" => Section::Authority,
         "additional" => Section::Additional,
         "match" => {
             for token in words.some()? {
-                pattern::check(words, token)?;
-                template.patterns.push(token.text.clone());
+                let regex = pattern::compile(words, token)?;
+                template.patterns.push(regex.to_string());
             }
             return Ok(());
         }
         "rcode" => {
             let token = words.expect()?;
-            let known = token.text.parse();
-            template.rcode =
-                known.map_err(|_| words.error(format!("unknown rcode {}", token.text)))?;
-            return words.end();
+            template.rcode = mnemonic::rcode(&token.text)
+                .ok_or_else(|| words.error(format!("unknown rcode {}", token.text)))?;
+            return Ok(());
         }
         "ederror" => {
             let code = words.count("extended DNS error code")?;
@@ -156,20 +162,28 @@ fn read_property(words: &mut Words<'_>, template: &mut Template) -> Result<(), C
         _ => return Err(words.unknown_property()),
     };
     for token in words.some()? {
-        check_record(words, token)?;
+        check_record(words, scope, token)?;
         template.records.push((section, token.text.clone()));
     }
     Ok(())
 }
 
 /// Checks that a word is a template of a whole record.
-fn check_record(words: &Words<'_>, token: &Token) -> Result<(), ConfigError> {
+fn check_record(
+    words: &Words<'_>,
+    scope: &mut Scope<'_>,
+    token: &Token,
+) -> Result<(), ConfigError> {
     if !token.text.trim().contains(char::is_whitespace) {
         let message = format!(
             "'{}' is no record: put the whole record into quotes",
             token.text
         );
-        return Err(words.error_at(token, message));
+        // An action may still render a whole record.
+        if !token.text.contains("{{") {
+            return Err(words.error_at(token, message));
+        }
+        scope.warn_at(token, message);
     }
     GoTemplate::parse(&token.text).map(|_| ()).map_err(|error| {
         words.error_at(

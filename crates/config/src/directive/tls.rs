@@ -183,7 +183,7 @@ fn read_property(
         "traefik" => certificates.extend(words.some()?.iter().map(path).map(Certificate::Traefik)),
         "caddy" => certificates.extend(words.some()?.iter().map(path).map(Certificate::Caddy)),
         "designated" => tls.designated = read_designated(words)?,
-        "client_auth" => tls.client_auth = read_client_auth(words)?,
+        "client_auth" => tls.client_auth = read_client_auth(words, scope)?,
         "client_ca" => tls.authorities = Some(path(words.expect()?)),
         "keylog" => {
             let file = words.expect()?;
@@ -240,13 +240,22 @@ fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
 }
 
 /// Reads whether clients show a certificate, in CoreDNS's words.
-fn read_client_auth(words: &mut Words<'_>) -> Result<ClientAuth, ConfigError> {
+fn read_client_auth(
+    words: &mut Words<'_>,
+    scope: &mut Scope<'_>,
+) -> Result<ClientAuth, ConfigError> {
     let token = words.expect()?;
     match token.text.as_str() {
         "nocert" => Ok(ClientAuth::No),
         "verify_if_given" => Ok(ClientAuth::IfGiven),
         "require_and_verify" => Ok(ClientAuth::Required),
-        "request" | "require" => Err(words.error(format!(
+        "request" => {
+            let message = "client_auth request admits every client, and is read as nocert: to \
+                           check certificates, write verify_if_given or require_and_verify";
+            scope.warn_at(token, message);
+            Ok(ClientAuth::No)
+        }
+        "require" => Err(words.error(format!(
             "client_auth {} takes certificates that nobody vouches for: write verify_if_given \
              or require_and_verify",
             token.text

@@ -12,6 +12,7 @@ use crate::diagnostic::ConfigError;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
+use crate::mnemonic;
 use crate::position::Located;
 use crate::scope::Scope;
 use crate::token::Directive;
@@ -109,19 +110,16 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             }
             "require" => {
                 tsig.require = read_required(words, |text| {
-                    let found = text.parse();
-                    found.map_err(|_| format!("invalid RR type {text}"))
+                    mnemonic::record_type(text).ok_or_else(|| format!("invalid RR type {text}"))
                 })?;
             }
             "require_opcode" => {
                 tsig.require_opcode = read_required(words, |text| {
-                    let known = [Opcode::QUERY, Opcode::NOTIFY];
-                    let mut known = known.into_iter();
-                    known
-                        .find(|opcode| opcode.mnemonic().is_some_and(|m| text == m))
-                        .ok_or_else(|| {
-                            format!("invalid opcode {text}: QUERY and NOTIFY are understood")
-                        })
+                    text.parse().map_err(|_| {
+                        format!(
+                            "invalid opcode {text} (valid: QUERY, IQUERY, STATUS, NOTIFY, UPDATE)"
+                        )
+                    })
                 })?;
             }
             _ => return Err(words.unknown_property()),
@@ -176,7 +174,7 @@ fn read_required<T>(
 ) -> Result<Required<T>, ConfigError> {
     let tokens = words.some()?;
     match tokens {
-        [only] if only.text == "all" => return Ok(Required::All),
+        [first, ..] if first.text == "all" => return Ok(Required::All),
         [only] if only.text == "none" => return Ok(Required::Only(Vec::new())),
         _ => {}
     }

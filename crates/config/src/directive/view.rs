@@ -39,9 +39,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     let directive = scope.once(written)?;
     let name = read_name(&mut Words::arguments(scope.plugin, directive));
     let mut conditions = Vec::new();
-    scope.properties(directive, |words, _| {
+    scope.properties(directive, |words, scope| {
         let condition = match words.current().text.as_str() {
-            "expr" => read_condition(words),
+            "expr" => read_condition(words, scope),
             _ => Err(words.unknown_property()),
         };
         // One with a mistake is a condition all the same: the block does not take every query.
@@ -61,7 +61,7 @@ fn read_name(words: &mut Words<'_>) -> Result<String, ConfigError> {
 }
 
 /// Reads a condition, which is every word that is left.
-fn read_condition(words: &mut Words<'_>) -> Result<String, ConfigError> {
+fn read_condition(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<String, ConfigError> {
     let mut text = String::new();
     // How many characters come before each word.
     let mut starts = Vec::new();
@@ -72,20 +72,24 @@ fn read_condition(words: &mut Words<'_>) -> Result<String, ConfigError> {
         starts.push((text.chars().count(), token));
         text.push_str(&as_written(token));
     }
-    let read = Expression::parse(&text);
-    read.map(|_| text).map_err(|error| {
+    let position_of = |at: usize| {
         let mut before = starts.iter().rev();
-        let word = before.find(|(start, _)| *start <= error.at);
-        let Some((start, token)) = word else {
-            return words.error(error.to_string());
+        let Some((start, token)) = before.find(|(start, _)| *start <= at) else {
+            return words.current().position.clone();
         };
         // What is within quotes may be in another line than they begin in.
-        let column = if token.literal { 0 } else { error.at - start };
+        let column = if token.literal { 0 } else { at - start };
         let mut position = token.position.clone();
         let column = u32::try_from(column).unwrap_or(u32::MAX);
         position.column = position.column.saturating_add(column);
-        ConfigError::plugin("view", &position, error.to_string())
-    })
+        position
+    };
+    let (_, warnings) = Expression::parse_with_warnings(&text)
+        .map_err(|error| ConfigError::plugin("view", &position_of(error.at), error.what))?;
+    for warning in warnings {
+        scope.sink.warn(&position_of(warning.at), warning.what);
+    }
+    Ok(text)
 }
 
 /// Conditions that all have to be true, as one.

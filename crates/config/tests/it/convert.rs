@@ -55,7 +55,7 @@ fn meaning(config: Config) -> (Vec<ServerBlock>, impl PartialEq + std::fmt::Debu
 }
 
 /// Converts a Corefile that is valid to TOML and back: what it is in TOML.
-fn there_and_back(name: &str, corefile: &str) -> Option<String> {
+pub(crate) fn there_and_back(name: &str, corefile: &str) -> Option<String> {
     let meant = load_corefile(name, corefile, &OPTIONS).ok()?.config;
     let toml = corefile_to_toml(name, corefile, &OPTIONS)
         .unwrap_or_else(|errors| panic!("{name}\n{corefile}\n{errors}"))

@@ -137,7 +137,6 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     ("health :80800", "address 80800: invalid port"),
     ("ready { monitor 404 }", "monitor type '404' not supported"),
-    ("ready { monitro x }", "unknown property 'monitro'"),
     ("ready :1 :2", "Wrong argument count"),
     ("ready localhost", "missing port"),
     (
@@ -158,7 +157,6 @@ const REFUSED: &[(&str, &str)] = &[
         "errors { consolidate 1 .* }",
         "time: missing unit in duration \"1\"",
     ),
-    ("errors { consolidate -1m .* }", "can't be negative"),
     ("errors { consolidate 1m ()) }", "error parsing regexp"),
     (
         "errors { consolidate 1m e extra }",
@@ -179,7 +177,6 @@ const REFUSED: &[(&str, &str)] = &[
     ("log { class bogus }", "invalid Class: bogus"),
     ("log { class }", "Wrong argument count"),
     ("log { klass all }", "unknown property 'klass'"),
-    ("log {common}", "write 'log . FORMAT'"),
     (
         "hosts { fallthrough ; 10.0.0.1 example.org }",
         "unknown property '10.0.0.1'",
@@ -204,7 +201,6 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     ("cache 0", "cache TTL can not be zero or negative: 0"),
     ("cache -1", "cache TTL can not be zero or negative: -1"),
-    ("cache 5m", "the TTL is in seconds (write 300)"),
     ("cache { success }", "Wrong argument count"),
     ("cache { success x }", "'x' is not a whole number"),
     ("cache { success 10 0 }", "can not be zero or negative"),
@@ -270,20 +266,14 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     ("reload 10s 1s x", "Wrong argument count"),
     ("reload 12", "time: missing unit in duration \"12\""),
-    ("reload { x }", "unknown property 'x'"),
     ("loadbalance foo", "unknown policy: foo"),
     ("loadbalance weighted", "missing weight file argument"),
     ("loadbalance { prefer x }", "illegal CIDR notation \"x\""),
-    (
-        "loadbalance { reload 1s }",
-        "belongs to 'loadbalance weighted FILE'",
-    ),
     (
         "whoami x",
         "Wrong argument count or unexpected line ending after 'x'",
     ),
     ("whoami { x }", "unknown property 'x'"),
-    ("any x", "Wrong argument count"),
     ("loop x", "Wrong argument count"),
     ("debug x", "Wrong argument count"),
     (

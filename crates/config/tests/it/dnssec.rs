@@ -31,7 +31,6 @@ fn a_key_is_named_by_either_file_or_by_neither() {
 #[test]
 fn mistakes_have_a_place_and_a_remedy() {
     for (directives, properties, place, remedy) in [
-        ("file db", "cds", ":2:1", "dnssec-keygen"),
         ("file db", "key K", ":3:5", "key file KEY"),
         (
             "file db",

@@ -227,7 +227,7 @@ const CASES: &[(u32, &str, Outcome)] = &[
     (
         38,
         ". {\n log . \"quoted \\\"v\\\" x\"\n whoami\n}",
-        Refused("zone is not a valid domain name: quoted \"v\" x"),
+        Warned("zone is not a valid domain name: quoted \"v\" x"),
     ),
     (39, ". {\r\n log\r\n whoami\r\n}\r\n", Accepted),
     (39, "\u{feff}.:8080 {\n whoami\n}", Accepted),
@@ -270,9 +270,7 @@ const CASES: &[(u32, &str, Outcome)] = &[
     (
         44,
         ". {\n forward . 8.8.8.8\n cache 5m\n}",
-        Refused(
-            "plugin/cache: Corefile:3:8 - Error during parsing: '5m' would be read as a zone: the TTL is in seconds (write 300)",
-        ),
+        Warned("Corefile:3:8 - Warning: '5m' is read as a TTL of 300 s"),
     ),
     (46, "\\\\\\\\ȶ.\nacl\n", Accepted),
 ];
@@ -425,15 +423,15 @@ fn silent_misreadings_are_told() {
             ". {\n errors\n}",
             "no directive of this block answers queries",
         ),
-    ] {
-        assert_warned(text, &[fragment]);
-    }
-    for (text, fragment) in [
         (". {\n log \"{remote}\"\n whoami\n}", "write 'log . FORMAT'"),
         (
             ". {\n forward . 192.0.2.1\n cache a{}\n}",
             "zone is not a valid domain name: a{}",
         ),
+    ] {
+        assert_warned(text, &[fragment]);
+    }
+    for (text, fragment) in [
         (
             "2001:db8::1 {\n whoami\n}",
             "its reverse zone is written 2001:db8::1/128",

@@ -65,8 +65,6 @@ fn mistakes_are_told_with_their_remedy() {
             "proxyproto {\n default trust\n}",
             "use, ignore, reject or skip",
         ),
-        (".", "quic {\n max_streams 5000\n}", "4096 at most"),
-        (".", "dnstap udp://192.0.2.1:6000", "is no endpoint"),
         (".", "dnstap tap.sock ful", "neither 'full' nor a number"),
     ] {
         assert_refused(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[told]);

@@ -4,6 +4,7 @@ mod builtin;
 mod cluster;
 mod console;
 mod convert;
+mod coredns;
 mod directives;
 mod dnssec;
 mod docker;

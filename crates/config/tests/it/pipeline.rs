@@ -147,7 +147,7 @@ fn mistakes_say_what_to_write() {
         ("template X A", "invalid query class X"),
         ("template IN FOO", "invalid RR class FOO"),
         (
-            "template IN A { answer a 60 IN A }",
+            "template IN A { answer a }",
             "put the whole record into quotes",
         ),
         (
@@ -305,10 +305,6 @@ fn erratic_drops_unless_it_does_something_else() {
     assert_eq!(amounts("erratic { delay }"), (0, 0, 2));
     assert_eq!(amounts("erratic { drop 3 ; truncate 1 }"), (3, 1, 0));
     assert_eq!(erratic("erratic { delay 3 20ms }").duration.as_millis(), 20);
-    assert_refused(
-        &in_root("erratic { delay 3 2m }"),
-        &["delay is 60s at most"],
-    );
     assert_refused(&in_root("erratic { drop -1 }"), &["can't be negative"]);
 }
 

@@ -180,7 +180,7 @@ fn what_is_wrong_is_told_without_secrets() {
             "/nowhere/keys: cannot read the keys",
         ),
         ("tsig { require FOO }", "invalid RR type FOO"),
-        ("tsig { require_opcode UPDATE }", "invalid opcode UPDATE"),
+        ("tsig { require_opcode UPDAT }", "invalid opcode UPDAT"),
         (
             "tsig { secret a c2VjcmV0 ; secret A c2VjcmV1 }",
             "has another secret",

@@ -84,14 +84,8 @@ fn what_is_missing_or_wrong_is_told() {
             "unknown property 'relod' (did you mean 'reload'?)",
         ),
         ("file a { reload -5s }", "reload can't be negative"),
-        ("auto", "write 'directory DIRECTORY' into the braces"),
         ("auto { directory a (.*) }", "[REGEXP TEMPLATE]'"),
         ("auto { directory a ( {1} }", "error parsing regexp"),
-        ("auto { directory a .* {1} }", "has no group 1"),
-        (
-            "auto { directory a (.*) b.org }",
-            "'b.org' is the same for each file",
-        ),
         ("root", "write 'root DIRECTORY'"),
         ("root a b", "one word too many"),
     ] {

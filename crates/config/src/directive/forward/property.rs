@@ -19,6 +19,7 @@ use crate::directive::loadbalance::network;
 use crate::form::Missing;
 use crate::form::Part;
 use crate::form::Property;
+use crate::mnemonic;
 use crate::notation;
 use crate::token::Token;
 use crate::words::Words;
@@ -55,8 +56,9 @@ pub(super) fn read(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), C
             forward.max_connect_attempts = Some(words.count("max_connect_attempts")?);
         }
         "max_concurrent" => {
-            forward.max_concurrent =
-                Some(words.count("max_concurrent")?).filter(|count| *count > 0);
+            // A limit beyond 32 bits is never reached.
+            let count: u64 = words.count("max_concurrent")?;
+            forward.max_concurrent = u32::try_from(count).ok().filter(|count| *count > 0);
         }
         "health_check" => forward.health_check = read_health_check(words)?,
         "policy" => forward.policy = read_policy(words)?,
@@ -178,10 +180,9 @@ fn read_rcodes(words: &mut Words<'_>) -> Result<BTreeSet<Rcode>, ConfigError> {
         .some()?
         .iter()
         .map(|token| {
-            token
-                .text
-                .parse()
-                .map_err(|_| words.error_at(token, format!("{} is not a valid rcode", token.text)))
+            mnemonic::rcode(&token.text).ok_or_else(|| {
+                words.error_at(token, format!("{} is not a valid rcode", token.text))
+            })
         })
         .collect()
 }

@@ -107,15 +107,11 @@ pub(super) fn read(words: &mut Words<'_>) -> Result<OptionRule, ConfigError> {
     Ok(OptionRule { code, action, data })
 }
 
-/// Reads the code of an option, in decimal or behind `0x`.
+/// Reads the code of an option, in any of Go's notations.
 fn read_code(words: &mut Words<'_>) -> Result<u16, ConfigError> {
     let token = words.expect()?;
-    let text = token.text.to_lowercase();
-    let code = match text.strip_prefix("0x") {
-        Some(digits) => u16::from_str_radix(digits, 16),
-        None => text.parse(),
-    };
-    code.map_err(|_| {
+    let code = portolan_gotemplate::parse_integer(&token.text);
+    code.and_then(|code| code.try_into().ok()).ok_or_else(|| {
         let message = format!(
             "invalid option code {:?}: write a number up to 65535 or 0xffff",
             token.text
@@ -177,7 +173,8 @@ fn octets_of(digits: &str) -> Option<Vec<u8>> {
 /// Reads how many bits of an address are told.
 fn read_bits(words: &mut Words<'_>, most: u8) -> Result<u8, ConfigError> {
     let token = words.expect()?;
-    let bits = token.text.parse().ok().filter(|bits| *bits <= most);
+    let bits = portolan_gotemplate::parse_integer(&token.text);
+    let bits = bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= most));
     bits.ok_or_else(|| {
         let message = format!("invalid length {:?}: write 0 to {most}", token.text);
         words.error(message)

@@ -64,6 +64,9 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
         loop {
             let (property, value) = match next() {
                 end if end == "}" => break,
+                // CoreDNS does not insist on the semicolons.
+                end if end == ";" => continue,
+                end if end.is_empty() => return Err(wrong("'}' is missing")),
                 property => (property, next()),
             };
             match property.as_str() {
@@ -74,9 +77,6 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
                 }
                 "secret" => secret = decode(&value),
                 _ => return Err(wrong("a key has an algorithm and a secret")),
-            }
-            if next() != ";" {
-                return Err(wrong("';' is missing"));
             }
         }
         let secret = secret.ok_or_else(|| wrong("no secret in base 64"))?;
@@ -142,6 +142,7 @@ mod tests {
             Key::new("two".parse().unwrap(), Algorithm::Sha256, b"secret"),
         ];
         assert_eq!(keys(text).unwrap(), expected);
+        assert_eq!(keys(&text.replace(';', " ")).unwrap(), expected);
     }
 
     #[test]
@@ -150,8 +151,7 @@ mod tests {
             ("", 1, "there is no key"),
             ("\nzone \"x\" {};", 2, "expected a key"),
             ("key \"x\" {\n secret \"c2VjcmV\";\n};", 1, "base 64"),
-            ("key \"x\" { secret c2VjcmV0 }", 1, "';' is missing"),
-            ("key \"x\" { secret", 1, "';' is missing"),
+            ("key \"x\" { secret", 1, "'}' is missing"),
             (
                 "key \"x\" { algorithm c2VjcmV0; }",
                 1,

@@ -1,0 +1,113 @@
+//! Ways to read what CoreDNS accepts although it is probably a mistake. Each gives a warning.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use portolan_proto::Name;
+
+use crate::diagnostic::ConfigError;
+use crate::duration::SignedDuration;
+use crate::scope::Scope;
+use crate::suggestion::suggestion;
+use crate::token::{Directive, Token};
+use crate::words::Words;
+use crate::zone::zones_of;
+
+impl Scope<'_> {
+    /// Warns about a word.
+    pub(crate) fn warn_at(&mut self, token: &Token, message: impl Into<String>) {
+        self.sink.warn(&token.position, message);
+    }
+
+    /// Ignores the block of a directive that has no properties.
+    pub(crate) fn ignore_properties(&mut self, directive: &Directive) {
+        self.properties(directive, |words, scope| {
+            scope.ignore_property(words);
+            Ok(())
+        });
+    }
+
+    /// Ignores the current word, which is an unknown property, and the rest of its line.
+    pub(crate) fn ignore_property(&mut self, words: &mut Words<'_>) {
+        let name = words.current();
+        words.rest();
+        let suggestion = suggestion(&name.text, self.plugin.form.property_names());
+        let message = format!(
+            "'{}' is not a property of {}{suggestion}; the line is ignored",
+            name.text,
+            self.plugin.name()
+        );
+        self.warn_at(name, message);
+    }
+
+    /// Ignores the rest of a line.
+    pub(crate) fn ignore_rest(&mut self, words: &mut Words<'_>) {
+        if let [first, ..] = words.rest() {
+            let message = format!(
+                "too many arguments: the line is ignored from '{}' on",
+                first.text
+            );
+            self.warn_at(first, message);
+        }
+    }
+
+    /// Ends a property after which CoreDNS ignores the line. Another property is left to be
+    /// read, because that is what its author meant.
+    pub(crate) fn end_property(&mut self, words: &mut Words<'_>) {
+        match words.peek() {
+            Some(next) if self.plugin.form.has_property(&next.text) => {
+                let message = format!(
+                    "'{}' is read as a property, but CoreDNS ignores it here: put it on its own line",
+                    next.text
+                );
+                self.warn_at(next, message);
+            }
+            _ => self.ignore_rest(words),
+        }
+    }
+
+    /// Reads a duration, and takes a negative one as zero.
+    pub(crate) fn duration_or_zero(
+        &mut self,
+        words: &Words<'_>,
+        token: &Token,
+    ) -> Result<Duration, ConfigError> {
+        let duration = SignedDuration::parse(&token.text)
+            .map_err(|error| words.error_at(token, error.to_string()))?;
+        Ok(duration.non_negative().unwrap_or_else(|| {
+            let message = format!("the negative duration {} is read as 0s", token.text);
+            self.warn_at(token, message);
+            Duration::ZERO
+        }))
+    }
+
+    /// Returns the value of a range that is closest to the number that a word gave.
+    pub(crate) fn clamp(&mut self, token: &Token, number: i64, range: RangeInclusive<u32>) -> u32 {
+        let (least, most) = range.into_inner();
+        let clamped = u32::try_from(number.max(0))
+            .unwrap_or(most)
+            .clamp(least, most);
+        if i64::from(clamped) != number {
+            let message = format!(
+                "{} is outside the range from {least} to {most}, and is read as {clamped}",
+                token.text
+            );
+            self.warn_at(token, message);
+        }
+        clamped
+    }
+
+    /// Reads zones and ignores invalid ones. Returns `None` if there is no valid one.
+    ///
+    /// This is only for directives whose zones decide neither answers nor access.
+    pub(crate) fn valid_zones(&mut self, tokens: &[Token]) -> Option<Vec<Name>> {
+        let mut zones = Vec::new();
+        for token in tokens {
+            match zones_of(&token.text) {
+                Ok(found) => zones.extend(found),
+                Err(error) => self.warn_at(token, format!("{error}; the argument is ignored")),
+            }
+        }
+        (!zones.is_empty()).then_some(zones)
+    }
+}

@@ -1,0 +1,59 @@
+//! Rewrites lines that CoreDNS accepts in several spellings to the one that their directive
+//! and `convert` understand.
+
+use crate::diagnostic::Sink;
+use crate::token::{Directive, Property, Token};
+
+/// Rewrites the properties of a directive.
+pub(crate) fn properties(directive: &mut Directive, sink: &mut Sink) {
+    for property in directive.block.iter_mut().flatten() {
+        match (directive.name.text.as_str(), property.name.text.as_str()) {
+            ("header", _) => header_rule(property, sink),
+            ("template", "answer" | "authority" | "additional") => quote_record(property, sink),
+            _ => {}
+        }
+    }
+}
+
+/// Lowers the case of the keywords, and adds the selector that older releases of CoreDNS
+/// did not have.
+fn header_rule(property: &mut Property, sink: &mut Sink) {
+    for word in std::iter::once(&mut property.name).chain(property.arguments.first_mut()) {
+        let lower = word.text.to_ascii_lowercase();
+        if matches!(lower.as_str(), "query" | "response" | "set" | "clear") {
+            word.text = lower;
+        }
+    }
+    if matches!(property.name.text.as_str(), "set" | "clear") {
+        let action = property.name.clone();
+        let message = format!("'{0}' is read as 'response {0}': write that", action.text);
+        sink.warn(&action.position, message);
+        "response".clone_into(&mut property.name.text);
+        property.arguments.insert(0, action);
+    }
+}
+
+/// Joins the words of a record that lacks its quotes. CoreDNS takes each word for a record,
+/// and fails every query.
+fn quote_record(property: &mut Property, sink: &mut Sink) {
+    let has_spaces = |word: &Token| word.text.contains(char::is_whitespace);
+    let words = &property.arguments;
+    let [first, _, ..] = words.as_slice() else {
+        return;
+    };
+    if has_spaces(first) || words.iter().all(|word| word.literal) {
+        return;
+    }
+    let texts = words.iter().map(|word| match has_spaces(word) {
+        true => format!("\"{}\"", word.text.replace('"', "\\\"")),
+        false => word.text.clone(),
+    });
+    let record = Token {
+        text: texts.collect::<Vec<_>>().join(" "),
+        literal: true,
+        ..first.clone()
+    };
+    let message = "these words are read as one record: put the whole record into quotes";
+    sink.warn(&record.position, message);
+    property.arguments = vec![record];
+}

@@ -1,0 +1,109 @@
+//! `==` and `!=` between a fact of the query and a text in quotes.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use crate::condition::{Condition, Number, Relation, Text};
+use crate::fact::{End, TextFact};
+use crate::{ExpressionWarning, record_type};
+
+/// Builds comparisons, and warns about texts that a fact can never equal.
+///
+/// The `relation` of each method is `==` or `!=`, and `at` is the place of the text.
+#[derive(Default)]
+pub(crate) struct Comparer {
+    /// The warnings so far.
+    pub(crate) warnings: Vec<ExpressionWarning>,
+}
+
+impl Comparer {
+    /// Compares a fact with a text, after rewriting the text to the form that the fact has.
+    pub(crate) fn text(
+        &mut self,
+        fact: TextFact,
+        relation: Relation,
+        text: &str,
+        at: usize,
+    ) -> Condition {
+        let text = match fact {
+            TextFact::Name if text.ends_with('.') => text.to_ascii_lowercase(),
+            TextFact::Name => text.to_ascii_lowercase() + ".",
+            TextFact::Type => match record_type(text) {
+                Some(rtype) => rtype.to_string(),
+                None => {
+                    let what = format!("type() is never '{text}': that is not a record type");
+                    return self.never_equal(relation, at, what);
+                }
+            },
+            TextFact::Class => text.to_ascii_uppercase(),
+            TextFact::Protocol => {
+                let text = text.to_ascii_lowercase();
+                if !matches!(text.as_str(), "udp" | "tcp") {
+                    let remedy = "it is 'udp' or 'tcp', and 'tcp' for encrypted clients";
+                    let what = format!("proto() is never '{text}': {remedy}");
+                    return self.never_equal(relation, at, what);
+                }
+                text
+            }
+            TextFact::Address(end) => match address(text) {
+                Some(address) => address.to_canonical().to_string(),
+                None => return self.range(end, relation, text, at),
+            },
+        };
+        Condition::Texts(Text::Fact(fact), relation, Text::Fixed(text))
+    }
+
+    /// Compares a number with a text.
+    pub(crate) fn number(
+        &mut self,
+        number: Number,
+        relation: Relation,
+        text: &str,
+        at: usize,
+    ) -> Condition {
+        match text.parse() {
+            Ok(other) => Condition::Numbers(number, relation, Number::Fixed(other)),
+            Err(_) => {
+                let what = format!("'{text}' is not a number, so the two are never equal");
+                self.never_equal(relation, at, what)
+            }
+        }
+    }
+
+    /// Compares an address with a text that is not an address, but may be a range.
+    fn range(&mut self, end: End, relation: Relation, text: &str, at: usize) -> Condition {
+        let fact = match end {
+            End::Client => "client_ip()",
+            End::Server => "server_ip()",
+        };
+        let Ok(network) = text.parse::<IpNet>() else {
+            let what = format!(
+                "{fact} is never '{text}': compare it with an IP address, or write \
+                 incidr({fact}, '192.0.2.0/24') for a range"
+            );
+            return self.never_equal(relation, at, what);
+        };
+        let what = format!(
+            "'{text}' is read as a range, but in CoreDNS it equals no address: write \
+             incidr({fact}, '{text}')"
+        );
+        self.warnings.push(ExpressionWarning { at, what });
+        let within = Condition::InNetwork(end, network);
+        match relation {
+            Relation::Unequal => Condition::Not(Box::new(within)),
+            _ => within,
+        }
+    }
+
+    fn never_equal(&mut self, relation: Relation, at: usize, what: String) -> Condition {
+        self.warnings.push(ExpressionWarning { at, what });
+        Condition::Always(relation == Relation::Unequal)
+    }
+}
+
+/// Reads an address, which may be in brackets.
+fn address(text: &str) -> Option<IpAddr> {
+    let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    inner.unwrap_or(text).parse().ok()
+}

@@ -1,0 +1,195 @@
+//! Regular expressions in Go's syntax, which Corefiles are written in.
+//!
+//! The `regex` crate accepts nearly all of it. The rest is translated: literal braces,
+//! brackets and hyphens, `\Q...\E` and octal escapes. `\w`, `\d` and `\s` become the ASCII
+//! classes that they are in Go, because repeated Unicode classes exceed the size limit.
+
+use std::str::Chars;
+
+use regex::{Regex, escape};
+
+/// Compiles a regular expression in the syntax of the `regex` crate or of Go.
+///
+/// # Errors
+///
+/// Returns the reason, in one line, if it is valid in neither.
+pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
+    Regex::new(pattern).or_else(|error| {
+        Regex::new(&translate(pattern)).map_err(|_| {
+            // The reason is in the last line, below a drawing of the place.
+            let text = error.to_string();
+            let reason = text.lines().last().unwrap_or_default();
+            reason.trim_start_matches("error: ").to_owned()
+        })
+    })
+}
+
+/// An escape sequence or a member of a class, translated.
+enum Item {
+    /// One character, which may begin a range.
+    Character(String),
+    /// Anything else.
+    Other(String),
+}
+
+fn translate(pattern: &str) -> String {
+    let mut out = String::new();
+    let mut rest = pattern.chars();
+    while let Some(next) = rest.next() {
+        match next {
+            '\\' => {
+                let (Item::Character(text) | Item::Other(text)) = escaped(&mut rest);
+                out.push_str(&text);
+            }
+            '[' => class(&mut rest, &mut out),
+            '{' if !is_repetition(rest.as_str()) => out.push_str("\\{"),
+            other => out.push(other),
+        }
+    }
+    out
+}
+
+/// Returns whether the text after a `{` makes it `{n}`, `{n,}` or `{n,m}`.
+fn is_repetition(text: &str) -> bool {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let after_digits = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
+    let counts = text.strip_suffix(after_digits).unwrap_or_default();
+    let (least, most) = counts.split_once(',').unwrap_or((counts, ""));
+    after_digits.starts_with('}') && !least.is_empty() && is_digits(most)
+}
+
+/// Translates what follows a backslash.
+fn escaped(rest: &mut Chars<'_>) -> Item {
+    let Some(next) = rest.next() else {
+        return Item::Other("\\".to_owned());
+    };
+    let is_octal = |rest: &Chars<'_>| rest.as_str().starts_with(|c: char| c.is_digit(8));
+    match next {
+        'd' => Item::Other("[0-9]".to_owned()),
+        'D' => Item::Other("[^0-9]".to_owned()),
+        's' => Item::Other(r"[\t\n\f\r ]".to_owned()),
+        'S' => Item::Other(r"[^\t\n\f\r ]".to_owned()),
+        'w' => Item::Other("[0-9A-Za-z_]".to_owned()),
+        'W' => Item::Other("[^0-9A-Za-z_]".to_owned()),
+        'Q' => {
+            let text = rest.as_str();
+            let (quoted, after) = text.split_once("\\E").unwrap_or((text, ""));
+            *rest = after.chars();
+            Item::Other(escape(quoted))
+        }
+        // A single digit other than 0 would be a backreference.
+        '0'..='7' if next == '0' || is_octal(rest) => {
+            let mut code = next.to_digit(8).unwrap_or_default();
+            for _ in 0..2 {
+                if is_octal(rest) {
+                    code = code * 8 + rest.next().and_then(|c| c.to_digit(8)).unwrap_or_default();
+                }
+            }
+            Item::Character(format!("\\x{{{code:x}}}"))
+        }
+        'p' | 'P' | 'x' => {
+            let text = rest.as_str();
+            let length = match text.strip_prefix('{') {
+                Some(inner) => inner.chars().take_while(|c| *c != '}').count() + 2,
+                None => 1 + usize::from(next == 'x'),
+            };
+            let sequence = ['\\', next].into_iter().chain(rest.take(length)).collect();
+            match next {
+                'x' => Item::Character(sequence),
+                _ => Item::Other(sequence),
+            }
+        }
+        // The `regex` crate would read these as word boundaries.
+        '<' | '>' => Item::Character(next.to_string()),
+        other => Item::Character(format!("\\{other}")),
+    }
+}
+
+/// Translates a class after its `[`. Go has neither nested classes nor set operations, and
+/// a hyphen that cannot be part of a range is literal.
+fn class(rest: &mut Chars<'_>, out: &mut String) {
+    out.push('[');
+    if rest.as_str().starts_with('^') {
+        out.extend(rest.next());
+    }
+    let mut is_first = true;
+    while is_first || !rest.as_str().starts_with(']') {
+        is_first = false;
+        match member(rest) {
+            None => return,
+            Some(Item::Other(text)) => out.push_str(&text),
+            Some(Item::Character(text)) => {
+                out.push_str(&text);
+                if rest.as_str().starts_with('-') && !rest.as_str().starts_with("-]") {
+                    out.extend(rest.next());
+                    if let Some(Item::Character(end) | Item::Other(end)) = member(rest) {
+                        out.push_str(&end);
+                    }
+                }
+            }
+        }
+    }
+    out.extend(rest.next());
+}
+
+fn member(rest: &mut Chars<'_>) -> Option<Item> {
+    if let Some(inner) = rest.as_str().strip_prefix("[:") {
+        let after = inner.trim_start_matches(|c: char| c == '^' || c.is_ascii_lowercase());
+        if let Some((name, after)) = inner.strip_suffix(after).zip(after.strip_prefix(":]")) {
+            *rest = after.chars();
+            return Some(Item::Other(format!("[:{name}:]")));
+        }
+    }
+    Some(match rest.next()? {
+        '\\' => escaped(rest),
+        other => Item::Character(escape(&other.to_string())),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::proptest;
+
+    use super::*;
+
+    #[test]
+    fn what_only_go_accepts_matches_as_in_go() {
+        for (pattern, matching, other) in [
+            (r"^[\w-.]+$", "a-b.c_", "a,b"),
+            (r"^[\d-z]+$", "1-z", "a"),
+            (r"^[^\w-.]$", ",", "-"),
+            (r"^[[:digit:]-a\w-.]{2}$", "-a", "-"),
+            (r"^[[a]+$", "[a", "b"),
+            (r"^[]a-c&&\w-.]+$", "]b&", "!"),
+            (r"^a{$", "a{", "a"),
+            (r"^a{,3}$", "a{,3}", "aa"),
+            (r"^{a}\d{2,}$", "{a}12", "{a}1"),
+            (r"^\Qa.b\E\.$", "a.b.", "axb."),
+            (r"^\Qa.", "a.", "ab"),
+            (r"^\101\x42\x{43}\p{Lu}\pL\<$", "ABCDe<", "ABCde<"),
+            (r"^\w{1,300}$", "abc", "a-c"),
+            (r"^[\w-]{1,63}(\.[\w-]{1,63}){1,10}$", "a.b-c", "a"),
+        ] {
+            assert!(Regex::new(pattern).is_err(), "{pattern}");
+            let regex = compile_regex(pattern).expect(pattern);
+            assert!(regex.is_match(matching), "{pattern} as {regex}");
+            assert!(!regex.is_match(other), "{pattern} as {regex}");
+        }
+    }
+
+    #[test]
+    fn what_go_refuses_is_refused() {
+        for pattern in [
+            "(", "[a", "[", "*a", r"(a)\1", "(?=a)", "a\\", "[z-a]", r"\y",
+        ] {
+            assert!(compile_regex(pattern).is_err(), "{pattern}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_pattern_panics(pattern in r"[\[\]{}\\^:,\-a1QExpé]{0,12}") {
+            translate(&pattern);
+        }
+    }
+}
