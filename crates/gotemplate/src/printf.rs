@@ -164,7 +164,8 @@ impl Spec<'_> {
         };
         budget.spend(shown.len())?;
         // Go pads texts with zeros as well. The zeros of a number follow its sign.
-        let has_zeros = self.has_zeros() && !matches!(value, Value::Number(_));
+        let is_number = matches!(value, Value::Number(_)) && self.verb != 'c';
+        let has_zeros = self.has_zeros() && !is_number;
         let missing = self.width.saturating_sub(shown.chars().count());
         let (before, after) = if self.is_left {
             (0, missing)
