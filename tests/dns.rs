@@ -30,6 +30,7 @@ mod resident;
 mod rewrite;
 pub(crate) mod router;
 mod routing;
+mod rrl;
 mod server;
 mod tcp;
 mod tcp_timing;

@@ -47,6 +47,7 @@ pub(crate) mod ready;
 pub(crate) mod reload;
 pub(crate) mod rewrite;
 pub(crate) mod root;
+pub(crate) mod rrl;
 pub(crate) mod secondary;
 pub(crate) mod template;
 pub(crate) mod timeouts;
@@ -103,6 +104,7 @@ use quic::Quic;
 use ready::Ready;
 use reload::Reload;
 use rewrite::Rewrite;
+use rrl::Rrl;
 use secondary::SecondaryZones;
 use template::Template;
 use timeouts::Timeouts;
@@ -290,6 +292,8 @@ directives! {
     quic: Option<Located<Quic>> => Setting,
     /// Proxies that tell who their clients are.
     proxyproto: Option<Located<ProxyProto>> => Setting,
+    /// Response rate limits; the one with the closest zone applies.
+    rrl: Vec<Located<Rrl>> => Setting,
     /// The certificates of encrypted listeners.
     tls: Option<Located<Tls>> => Setting,
     /// How the public address is found.

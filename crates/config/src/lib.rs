@@ -148,6 +148,8 @@ pub use directive::rewrite::OptionRule;
 pub use directive::rewrite::OptionVariable;
 pub use directive::rewrite::Rewrite;
 pub use directive::rewrite::RewriteStep;
+pub use directive::rrl::Rate;
+pub use directive::rrl::Rrl;
 pub use directive::secondary::Primary;
 pub use directive::secondary::SecondaryZones;
 pub use directive::template::Template;

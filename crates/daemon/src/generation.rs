@@ -5,6 +5,7 @@ mod build;
 mod listeners;
 mod local;
 mod next;
+mod rrl;
 mod upstreams;
 
 use std::sync::Arc;

@@ -47,6 +47,10 @@ pub struct Families {
     pub(crate) malformed: IntCounter,
     /// `portolan_pending_rejected_total`
     pub(crate) pending_rejected: IntCounter,
+    /// `coredns_rrl_responses_exceeded_total`
+    pub(crate) responses_exceeded: IntCounter,
+    /// `coredns_rrl_requests_exceeded_total`
+    pub(crate) requests_exceeded: IntCounter,
     /// `portolan_pending_queries`
     pub(crate) pending: IntGauge,
     /// `portolan_tcp_connections`
@@ -197,6 +201,14 @@ impl Families {
                 "portolan_pending_rejected_total",
                 "Queries answered SERVFAIL because too many waited for upstreams.",
             )?,
+            responses_exceeded: IntCounter::new(
+                "coredns_rrl_responses_exceeded_total",
+                "Responses that exceeded a rate limit.",
+            )?,
+            requests_exceeded: IntCounter::new(
+                "coredns_rrl_requests_exceeded_total",
+                "Queries that exceeded the rate limit for requests.",
+            )?,
             pending: IntGauge::new(
                 "portolan_pending_queries",
                 "Queries that wait for an upstream.",
@@ -239,6 +251,8 @@ impl Families {
         registry.register(Box::new(self.dropped.clone()))?;
         registry.register(Box::new(self.malformed.clone()))?;
         registry.register(Box::new(self.pending_rejected.clone()))?;
+        registry.register(Box::new(self.responses_exceeded.clone()))?;
+        registry.register(Box::new(self.requests_exceeded.clone()))?;
         registry.register(Box::new(self.pending.clone()))?;
         registry.register(Box::new(self.connections.clone()))?;
         registry.register(Box::new(self.evicted.clone()))?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use portolan_certificates::ServerTls;
 
 use crate::Proxies;
+use crate::RateLimiter;
 use crate::Timeouts;
 
 /// What a listener does before a query reaches a block. A reload changes it for the
@@ -18,6 +19,8 @@ pub struct ListenerSettings {
     pub tls: Option<Arc<ServerTls>>,
     /// Proxies that tell who their clients are.
     pub proxies: Option<Proxies>,
+    /// Limits the responses to remote clients over UDP.
+    pub rate_limiter: Option<Arc<RateLimiter>>,
     /// Most connections; `None` for as many as all listeners may have together.
     pub max_connections: Option<NonZeroU32>,
     /// Most streams of a QUIC connection; `None` for 256.

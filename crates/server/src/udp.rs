@@ -9,6 +9,7 @@
 mod inbox;
 mod outbox;
 mod peer;
+mod remote;
 
 use std::net::SocketAddr;
 use std::net::UdpSocket;
@@ -36,6 +37,7 @@ use portolan_forward::Lane;
 use portolan_forward::Question;
 use portolan_forward::Resolver;
 use portolan_forward::Unfinished;
+use remote::RemoteQuery;
 use tokio_util::sync::CancellationToken;
 
 use crate::Proxies;
@@ -185,6 +187,7 @@ impl Worker {
             routing: &routing,
             snapshot: &snapshot,
         };
+        let limiter = routing.settings().rate_limiter.as_ref();
         let mut direct = inbox.queries();
         if let Some(proxies) = &routing.settings().proxies
             && direct.iter().any(|query| has_header(inbox.octets(query)))
@@ -205,6 +208,15 @@ impl Worker {
             let read = ahead.queries(qnames);
             for_each(queries.iter().zip(read), |(query, read)| {
                 let (client, message) = (query.peer.ip(), inbox.octets(query));
+                if let Some(limiter) = limiter.filter(|it| it.is_remote(client)) {
+                    let query = RemoteQuery {
+                        datagram: query,
+                        received: self.received(query, message, now),
+                        read: read.filter(|_| has_started),
+                    };
+                    self.answer_remote(&batch, limiter, query, (response, tallies), outgoing);
+                    return self.flush_if_full(&mut outgoing.outbox);
+                }
                 let mut short_way = ShortWay::None;
                 if let Some(read) = read.filter(|_| has_started) {
                     outgoing.outbox.write(query.peer, query.local, |out| {
@@ -261,6 +273,16 @@ impl Worker {
             };
             let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
             received.client = client.unwrap_or(received.client);
+            let limiter = batch.routing.settings().rate_limiter.as_ref();
+            if let Some(limiter) = limiter.filter(|it| it.is_remote(received.client.ip())) {
+                let query = RemoteQuery {
+                    datagram: query,
+                    received,
+                    read: None,
+                };
+                self.answer_remote(batch, limiter, query, (response, tallies), outgoing);
+                return self.flush_if_full(&mut outgoing.outbox);
+            }
             match handle::go_on(
                 batch,
                 ShortWay::None,
@@ -371,16 +393,20 @@ impl Worker {
 
     /// Hands a query to the query runtime, and what of it has `begun`.
     fn wait<P: Peer>(&self, forwarded: ForwardedQuery<P>, begun: Option<Box<Unfinished>>) {
+        let respond = self.sender(forwarded.peer.to_std(), forwarded.local);
+        self.queries
+            .spawn(&self.shared, Box::new(forwarded.pending), begun, respond);
+    }
+
+    /// Returns a function that sends one response from another thread.
+    fn sender(&self, peer: SocketAddr, local: Option<Local>) -> impl FnOnce(&[u8]) + use<> {
         let socket = Arc::clone(&self.socket);
         let errors = self.shared.families.send_errors.clone();
-        let (peer, local) = (forwarded.peer.to_std(), forwarded.local);
-        let respond = move |response: &[u8]| {
+        move |response| {
             if !send(&socket, response, peer, local) {
                 errors.inc();
             }
-        };
-        self.queries
-            .spawn(&self.shared, Box::new(forwarded.pending), begun, respond);
+        }
     }
 
     /// Sends the responses.

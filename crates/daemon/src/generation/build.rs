@@ -60,7 +60,7 @@ impl<'a> Build<'a> {
     /// Builds all of a configuration, block by block.
     pub(super) async fn all(mut self, config: &Config) -> anyhow::Result<()> {
         self.keys = pipeline::keys(config);
-        self.listeners = Listeners::new(config, &self.parts.certificates)?;
+        self.listeners = Listeners::new(config, self.parts)?;
         for block in &config.blocks {
             self.add_block(&block.value).await?;
         }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_certificates::Watcher;
 use portolan_config::{self as config, Config, Located, ServerBlock};
 use portolan_forward::Clients;
 use portolan_proto::Name;
@@ -14,6 +13,7 @@ use portolan_server::{
     Stage,
 };
 
+use crate::parts::Parts;
 use crate::place::Place;
 use crate::{addresses, tls, translate};
 
@@ -29,13 +29,16 @@ pub(super) struct Listeners {
 // === impl Listeners ===
 
 impl Listeners {
-    /// Those of a configuration, whose certificates `watcher` follows.
-    pub(super) fn new(config: &Config, watcher: &Arc<Watcher>) -> anyhow::Result<Self> {
+    /// Those of a configuration.
+    pub(super) fn new(config: &Config, parts: &Parts) -> anyhow::Result<Self> {
+        let watcher = &parts.certificates;
         let mut listeners = Self::default();
         let mut designated = Vec::new();
         for (addr, blocks) in blocks_by_listener(config)? {
             let mut settings = settings(addr.scheme, &blocks);
-            if addr.scheme != Scheme::Dns {
+            if addr.scheme == Scheme::Dns {
+                settings.rate_limiter = Some(super::rrl::limiter(&blocks, parts));
+            } else {
                 let directive = first(&blocks, |block| &block.tls).with_context(|| {
                     let label = addr.label();
                     format!("no block on {label} has a certificate: write 'tls CERTIFICATE KEY' into one")
@@ -118,6 +121,7 @@ fn settings(scheme: Scheme, blocks: &[&ServerBlock]) -> ListenerSettings {
             .map(|it| translate::timeouts(it.value))
             .unwrap_or_default(),
         tls: None,
+        rate_limiter: None,
         proxies: first(blocks, |block| &block.proxyproto).map(|it| proxies(it)),
         max_connections: https.max_connections.filter(|_| scheme == Scheme::Https),
         max_streams: first(blocks, |block| &block.quic).and_then(|it| it.max_streams),

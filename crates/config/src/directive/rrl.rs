@@ -1,0 +1,151 @@
+//! `rrl`: response rate limiting for UDP clients outside the local networks.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use portolan_proto::Name;
+
+use crate::diagnostic::ConfigError;
+use crate::form::{Form, Part, Property, Shape};
+use crate::position::Located;
+use crate::scope::Scope;
+use crate::token::Directive;
+use crate::words::Words;
+
+/// The syntax of the directive, which is that of CoreDNS's external plugin.
+pub(crate) const FORM: Form = Form::new("rrl [ZONES...]")
+    .shaped(Shape::Tables)
+    .arguments(&[Part::words("zones")])
+    .properties(&[
+        Property::word("responses-per-second ALLOWANCE"),
+        Property::word("nodata-per-second ALLOWANCE"),
+        Property::word("nxdomains-per-second ALLOWANCE"),
+        Property::word("referrals-per-second ALLOWANCE"),
+        Property::word("errors-per-second ALLOWANCE"),
+        Property::word("requests-per-second ALLOWANCE"),
+        Property::word("slip-ratio N"),
+        Property::word("window SECONDS"),
+        Property::word("ipv4-prefix-length LENGTH"),
+        Property::word("ipv6-prefix-length LENGTH"),
+        Property::word("max-table-size SIZE"),
+        Property::flag("report-only"),
+    ]);
+
+const MAX_RATE: u32 = 1_000_000;
+const MAX_WINDOW: u32 = 3_600;
+const MAX_TABLE_SIZE: u32 = 4_000_000;
+
+/// A rate, as the time between two responses. `None` means unlimited.
+pub type Rate = Option<Duration>;
+
+/// The settings of one `rrl` directive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rrl {
+    /// The zones that the directive applies to.
+    pub zones: Vec<Name>,
+    /// The rate of positive responses, and the default for the next four.
+    pub responses: Rate,
+    /// The rate of NODATA responses.
+    pub nodata: Option<Rate>,
+    /// The rate of NXDOMAIN responses.
+    pub nxdomains: Option<Rate>,
+    /// The rate of referrals.
+    pub referrals: Option<Rate>,
+    /// The rate of all other responses.
+    pub errors: Option<Rate>,
+    /// The rate of queries, whatever their response.
+    pub requests: Rate,
+    /// One in this many limited responses is sent truncated. Zero drops them all.
+    pub slip_ratio: u32,
+    /// The longest time, in seconds, for which an excess counts against a client.
+    pub window: u32,
+    /// The length of the prefix that identifies an IPv4 client.
+    pub ipv4_prefix: u32,
+    /// The length of the prefix that identifies an IPv6 client.
+    pub ipv6_prefix: u32,
+    /// The number of accounts.
+    pub table_size: u32,
+    /// Whether an excess is only counted.
+    pub report_only: bool,
+}
+
+impl Default for Rrl {
+    /// Returns the settings that apply without the directive. Rate, slip and prefixes are NSD's.
+    fn default() -> Self {
+        Self {
+            zones: vec![Name::root()],
+            responses: Some(Duration::from_secs(1) / 200),
+            nodata: None,
+            nxdomains: None,
+            referrals: None,
+            errors: None,
+            requests: None,
+            slip_ratio: 2,
+            window: 15,
+            ipv4_prefix: 24,
+            ipv6_prefix: 64,
+            table_size: 100_000,
+            report_only: false,
+        }
+    }
+}
+
+/// Reads the occurrences of `rrl`.
+pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Rrl>> {
+    written.iter().map(|it| read(scope, it)).collect()
+}
+
+fn read(scope: &mut Scope<'_>, directive: &Directive) -> Located<Rrl> {
+    let mut words = Words::arguments(scope.plugin, directive);
+    let arguments = words.rest();
+    let zones = scope.zones_or_own(&words, arguments);
+    let mut rrl = Rrl {
+        zones: scope.sink.keep(zones).unwrap_or_default(),
+        ..Rrl::default()
+    };
+    scope.properties(directive, |words, _| {
+        match words.current().text.as_str() {
+            "responses-per-second" => rrl.responses = rate(words)?,
+            "nodata-per-second" => rrl.nodata = Some(rate(words)?),
+            "nxdomains-per-second" => rrl.nxdomains = Some(rate(words)?),
+            "referrals-per-second" => rrl.referrals = Some(rate(words)?),
+            "errors-per-second" => rrl.errors = Some(rate(words)?),
+            "requests-per-second" => rrl.requests = rate(words)?,
+            "slip-ratio" => rrl.slip_ratio = number(words, 0..=10)?,
+            "window" => rrl.window = number(words, 1..=MAX_WINDOW)?,
+            "ipv4-prefix-length" => rrl.ipv4_prefix = number(words, 1..=32)?,
+            "ipv6-prefix-length" => rrl.ipv6_prefix = number(words, 1..=128)?,
+            "max-table-size" => rrl.table_size = number(words, 1..=MAX_TABLE_SIZE)?,
+            "report-only" => rrl.report_only = true,
+            _ => return Err(words.unknown_property()),
+        }
+        words.end()
+    });
+    Located::new(rrl, &directive.name.position)
+}
+
+/// Reads a rate, which may have a fraction, as in CoreDNS.
+fn rate(words: &mut Words<'_>) -> Result<Rate, ConfigError> {
+    let property = &words.current().text;
+    let rate = words.expect()?.text.parse::<f64>().ok();
+    match rate {
+        Some(0.0) => Ok(None),
+        Some(rate) if (0.001..=f64::from(MAX_RATE)).contains(&rate) => {
+            Ok(Some(Duration::from_secs_f64(rate.recip())))
+        }
+        _ => Err(words.error(format!(
+            "{property} must be a number from 0.001 to {MAX_RATE}, or 0 for no limit"
+        ))),
+    }
+}
+
+fn number(words: &mut Words<'_>, range: RangeInclusive<u32>) -> Result<u32, ConfigError> {
+    let property = &words.current().text;
+    let number = words.expect()?.text.parse().ok();
+    number.filter(|it| range.contains(it)).ok_or_else(|| {
+        let (least, most) = range.into_inner();
+        words.error(format!(
+            "{property} must be a whole number from {least} to {most}"
+        ))
+    })
+}

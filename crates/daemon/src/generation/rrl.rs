@@ -1,0 +1,57 @@
+//! Builds the rate limiter of a listener from the `rrl` directives of its server blocks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_config::{Rrl, ServerBlock};
+use portolan_forward::Clients;
+use portolan_server::{RateLimiter, RateLimits};
+
+use crate::parts::Parts;
+
+pub(super) fn limiter(blocks: &[&ServerBlock], parts: &Parts) -> Arc<RateLimiter> {
+    let directives = || blocks.iter().flat_map(|block| &block.rrl);
+    let default = limits(&Rrl::default());
+    let mut zones = Vec::new();
+    for directive in directives() {
+        let limits = limits(directive);
+        zones.extend(
+            directive
+                .zones
+                .iter()
+                .map(|it| (it.clone(), Arc::clone(&limits))),
+        );
+    }
+    // A directive does not reach into the zones of another server block.
+    if !zones.is_empty() {
+        let others = blocks.iter().filter(|block| block.rrl.is_empty());
+        let others = others.flat_map(|block| block.zones());
+        zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
+    }
+    let size = directives().map(|directive| directive.table_size).max();
+    let size = size.unwrap_or_else(|| Rrl::default().table_size);
+    Arc::new(RateLimiter::new(
+        Clients::local(parts.sources.network.neighbors()),
+        zones,
+        default,
+        usize::try_from(size).unwrap_or(usize::MAX),
+        parts.server_families.clone(),
+    ))
+}
+
+fn limits(rrl: &Rrl) -> Arc<RateLimits> {
+    let prefix = |length| u8::try_from(length).unwrap_or(u8::MAX);
+    Arc::new(RateLimits {
+        responses: rrl.responses,
+        nodata: rrl.nodata.unwrap_or(rrl.responses),
+        nxdomains: rrl.nxdomains.unwrap_or(rrl.responses),
+        referrals: rrl.referrals.unwrap_or(rrl.responses),
+        errors: rrl.errors.unwrap_or(rrl.responses),
+        requests: rrl.requests,
+        slip_ratio: rrl.slip_ratio,
+        window: Duration::from_secs(rrl.window.into()),
+        ipv4_prefix: prefix(rrl.ipv4_prefix),
+        ipv6_prefix: prefix(rrl.ipv6_prefix),
+        report_only: rrl.report_only,
+    })
+}

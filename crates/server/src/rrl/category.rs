@@ -1,0 +1,91 @@
+//! Decides which responses are similar enough to share an account.
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
+
+use portolan_proto::{Message, Name, Rcode, Rtype, Section};
+
+use super::RateLimits;
+
+/// The kinds of response that have a rate of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Category {
+    Answer,
+    NoData,
+    NxDomain,
+    Referral,
+    Error,
+}
+
+/// What identifies an account, together with the client's network and the category.
+#[derive(Debug, Hash)]
+pub(super) enum Key<'a> {
+    Zone(Option<&'a Name>),
+    Question(Name, u16),
+    /// A digest of the data in the answer section.
+    Data(u64),
+}
+
+// === impl Category ===
+
+impl Category {
+    pub(super) fn of(response: &Message) -> Self {
+        let first = response.records().next().map(|it| (it.section, it.rtype));
+        match (response.rcode(), first) {
+            (Rcode::NXDOMAIN, _) => Self::NxDomain,
+            (Rcode::NOERROR, Some((Section::Answer, _))) => Self::Answer,
+            (Rcode::NOERROR, Some((Section::Authority, Rtype::NS))) => Self::Referral,
+            (Rcode::NOERROR, _) => Self::NoData,
+            _ => Self::Error,
+        }
+    }
+
+    pub(super) fn rate(self, limits: &RateLimits) -> Option<Duration> {
+        match self {
+            Self::Answer => limits.responses,
+            Self::NoData => limits.nodata,
+            Self::NxDomain => limits.nxdomains,
+            Self::Referral => limits.referrals,
+            Self::Error => limits.errors,
+        }
+    }
+
+    /// Returns the accounts that a response is charged to.
+    ///
+    /// Random names must not each get an allowance. So denials and referrals count by zone, and
+    /// an answer counts by its data as well as by its question: all names below a wildcard have
+    /// the same data, whichever directive or upstream the wildcard comes from.
+    pub(super) fn keys<'a>(
+        self,
+        response: Option<&Message>,
+        zone: Option<&'a Name>,
+    ) -> impl Iterator<Item = Key<'a>> {
+        let keys = match (self, response) {
+            (Self::Answer, Some(response)) => {
+                let question = response.question();
+                let question =
+                    question.map(|(name, qtype, _)| Key::Question(name.to_name(), qtype.0));
+                [question, Some(Key::Data(digest(response)))]
+            }
+            (Self::Error, _) => [Some(Key::Zone(None)), None],
+            _ => [Some(Key::Zone(zone)), None],
+        };
+        keys.into_iter().flatten()
+    }
+}
+
+/// Digests the answer section without regard to order, owners or what is signed on demand.
+fn digest(response: &Message) -> u64 {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let answers = response
+        .records()
+        .filter(|it| it.section == Section::Answer);
+    answers
+        .map(|record| {
+            // The data of an alias or of an NSEC record can be made from the query name.
+            let varies = matches!(record.rtype, Rtype::RRSIG | Rtype::NSEC | Rtype::CNAME);
+            let data = record.expanded_rdata().filter(|_| !varies);
+            hasher.hash_one((record.rtype.0, data.map(|it| it.to_ascii_lowercase())))
+        })
+        .fold(0, u64::wrapping_add)
+}
