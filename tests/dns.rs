@@ -1,5 +1,6 @@
 //! Answers over UDP and TCP, upstreams, the cache, and a router in front.
 
+mod access;
 mod allow;
 pub(crate) mod answer;
 mod bind;

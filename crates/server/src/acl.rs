@@ -75,6 +75,11 @@ impl Acl {
         }
     }
 
+    /// Returns whether a query would pass, without counting it.
+    pub(crate) fn permits(&self, request: &Request<'_>) -> bool {
+        self.decide(request).0 == AclAction::Allow
+    }
+
     /// What is done about a question, and the zone of the rule that says so.
     fn decide(&self, request: &Request<'_>) -> (AclAction, Option<&Name>) {
         let client = request.client.ip().to_canonical();
@@ -96,6 +101,10 @@ impl Acl {
 impl Guard for Acl {
     fn plugin(&self) -> &'static str {
         "acl"
+    }
+
+    fn acl(&self) -> Option<&Acl> {
+        Some(self)
     }
 
     fn judge(&self, request: &Request<'_>) -> Verdict {
@@ -134,6 +143,34 @@ impl Guard for Acl {
             view: self.view.clone(),
         }))
     }
+}
+
+/// Returns whether the rules of a block deny a client something because of its address.
+///
+/// A rule that treats all clients alike, such as `filter type AAAA`, does not count.
+pub fn restricts(rules: &[AclRule], client: IpAddr) -> bool {
+    let policies = || rules.iter().flat_map(|rule| &rule.policies);
+    if policies().all(|policy| policy.networks.is_empty()) {
+        return false;
+    }
+    // Type 0 is reserved, and stands for all types that no rule names.
+    let named = policies().flat_map(|policy| policy.types.iter().copied());
+    let types: Vec<Rtype> = named.chain([Rtype(0)]).collect();
+    let is_denied = |zone: &Name, qtype: Rtype| {
+        let covers = |rule: &&AclRule| rule.zones.iter().any(|it| zone.is_within(it));
+        let policies = rules.iter().filter(covers).flat_map(|rule| &rule.policies);
+        let mut are_others_allowed = false;
+        for policy in policies.filter(|it| it.types.is_empty() || it.types.contains(&qtype)) {
+            let allows = policy.action == AclAction::Allow;
+            if policy.fits(qtype, client.to_canonical()) {
+                return !allows && (are_others_allowed || !policy.networks.is_empty());
+            }
+            are_others_allowed |= allows;
+        }
+        false
+    };
+    let mut zones = rules.iter().flat_map(|rule| &rule.zones);
+    zones.any(|zone| types.iter().any(|qtype| is_denied(zone, *qtype)))
 }
 
 // === impl AclPolicy ===

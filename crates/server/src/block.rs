@@ -30,6 +30,7 @@ use crate::Startup;
 use crate::Transfers;
 use crate::Tsig;
 use crate::View;
+use crate::access::AccessRules;
 use crate::metrics::BlockMetrics;
 use crate::writer::FRAGMENTED_PAYLOAD;
 use crate::writer::UDP_PAYLOAD;
@@ -88,6 +89,8 @@ pub struct Block {
     passed_options: Vec<u16>,
     /// The blocks of the same listener, this one among them.
     neighbors: OnceLock<Weak<Routes>>,
+    /// The access rules of that listener, if it has any.
+    access: OnceLock<Arc<AccessRules>>,
 }
 
 /// What watches a block.
@@ -163,6 +166,7 @@ impl Block {
             turns_addresses,
             udp_payload: limits.fold(largest, u16::min),
             neighbors: OnceLock::new(),
+            access: OnceLock::new(),
             parts,
         }
     }
@@ -216,8 +220,8 @@ impl Block {
     }
 
     /// What verifies messages.
-    pub(crate) fn tsig(&self) -> Option<&Tsig> {
-        self.parts.tsig.as_deref()
+    pub(crate) fn tsig(&self) -> Option<&Arc<Tsig>> {
+        self.parts.tsig.as_ref()
     }
 
     /// What hears that a zone has changed elsewhere.
@@ -301,9 +305,39 @@ impl Block {
     }
 
     /// Tells the block which others its listener has.
-    pub(crate) fn meet(&self, neighbors: &Arc<Routes>) {
+    pub(crate) fn meet(&self, neighbors: &Arc<Routes>, access: Option<&Arc<AccessRules>>) {
         // One that has several listeners stays with the first.
         self.neighbors.get_or_init(|| Arc::downgrade(neighbors));
+        if let Some(access) = access {
+            self.access.get_or_init(|| Arc::clone(access));
+        }
+    }
+
+    /// Returns the access rules of the listener, which apply to all responses of this block.
+    #[inline]
+    pub(crate) fn access(&self) -> Option<&AccessRules> {
+        self.access.get().map(Arc::as_ref)
+    }
+
+    /// Returns whether a response may be changed after it has been written.
+    pub(crate) fn changes_responses(&self) -> bool {
+        !self.parts.finishers.is_empty() || self.access().is_some()
+    }
+
+    pub(crate) fn has_access_rules(&self) -> bool {
+        self.parts.guards.iter().any(|guard| guard.acl().is_some())
+            || self.tsig().is_some_and(|tsig| tsig.restricts_queries())
+    }
+
+    /// Returns a block that has only the view and the access rules of this one.
+    pub(crate) fn access_rules_only(&self) -> Self {
+        let acls = self.parts.guards.iter().filter(|it| it.acl().is_some());
+        Self::new(BlockParts {
+            view: self.parts.view.clone(),
+            guards: acls.cloned().collect(),
+            tsig: self.parts.tsig.clone(),
+            ..BlockParts::default()
+        })
     }
 
     /// Whether it is for a query, by its view.

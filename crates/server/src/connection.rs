@@ -158,6 +158,7 @@ impl Connection {
             now,
             looked_at: now,
             aliases: 0,
+            is_signed: false,
         };
         let (routing, snapshot) = (routing.load(), shared.table.load());
         let mut out = Vec::with_capacity(512);

@@ -196,7 +196,8 @@ impl<'a> Batch<'a> {
                 }
                 _ => return ShortWay::None,
             },
-            Local::Next if block.claims(qname) => {
+            // An upstream may lead to names that access rules protect.
+            Local::Next if block.claims(qname) && block.access().is_none() => {
                 Self::count_lookup(block, query.qtype, &found);
                 return ShortWay::Upstreams(block);
             }

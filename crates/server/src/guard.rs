@@ -9,6 +9,7 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Reply;
 
+use crate::Acl;
 use crate::Request;
 
 /// A directive that lets questions pass, or does not, or has another one asked.
@@ -18,6 +19,11 @@ pub trait Guard: fmt::Debug + Send + Sync {
 
     /// What is to be done about a question.
     fn judge(&self, request: &Request<'_>) -> Verdict;
+
+    /// Returns the guard as access rules, which also apply to the other names in a response.
+    fn acl(&self) -> Option<&Acl> {
+        None
+    }
 
     /// Codes of the EDNS options that go on to upstreams. Others end here.
     fn passed_options(&self) -> Vec<u16> {

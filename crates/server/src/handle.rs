@@ -93,6 +93,10 @@ pub(crate) fn handle(
             return step;
         }
     }
+    let received = &Received {
+        is_signed: signing.is_some(),
+        ..*received
+    };
     let mut refuse = |rcode| {
         let frame = frame(block.map(|block| &**block), &query, received);
         writer::empty(out, &query, &frame, rcode, false);

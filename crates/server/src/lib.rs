@@ -14,6 +14,7 @@
 
 #![forbid(unsafe_code)]
 
+mod access;
 mod acl;
 mod aliases;
 mod any;
@@ -89,6 +90,7 @@ pub use acl::Acl;
 pub use acl::AclAction;
 pub use acl::AclPolicy;
 pub use acl::AclRule;
+pub use acl::restricts;
 pub use any::Any;
 pub use block::Block;
 pub use block::BlockParts;

@@ -46,6 +46,8 @@ pub(crate) struct Pending {
     received_at: Instant,
     /// How many aliases led to it.
     aliases: u8,
+    /// Whether the client's query had a valid TSIG signature.
+    is_signed: bool,
     /// Directive that answers.
     plugin: &'static str,
     /// Local CNAMEs that lead to `target`.
@@ -98,6 +100,7 @@ impl Pending {
             tcp_idle: received.tcp_idle,
             received_at: received.now,
             aliases: received.aliases,
+            is_signed: received.is_signed,
             plugin,
             chain,
             target: target.cloned(),
@@ -231,6 +234,7 @@ impl Pending {
             now: self.received_at,
             looked_at: self.received_at,
             aliases: self.aliases,
+            is_signed: self.is_signed,
         }
     }
 }

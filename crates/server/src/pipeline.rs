@@ -72,7 +72,7 @@ pub(crate) fn run(
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
 ) -> Result<Outcome, Box<Pending>> {
-    if block.guards().is_empty() && block.finishers().is_empty() {
+    if block.guards().is_empty() && !block.changes_responses() {
         return Stages::new(shared, snapshot, block, query, received, run).run(out, missed);
     }
     let passage = Passage {
@@ -135,7 +135,7 @@ impl Passage<'_> {
             Ok(outcome) => {
                 let frame = frame.with_any_ede(outcome.ede.as_ref());
                 let reverts = reverts.unwrap_or_default();
-                let rcode = finish(block, &reverts, &request, &frame, out);
+                let rcode = finish(block, &reverts, query, received, &frame, out);
                 Ok(Outcome {
                     rcode: Some(rcode),
                     ..outcome
@@ -259,12 +259,17 @@ fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
 pub(crate) fn finish(
     block: &Block,
     reverts: &[Arc<dyn Revert>],
-    request: &Request<'_>,
+    query: &Query<'_>,
+    received: &Received<'_>,
     frame: &Frame<'_>,
     out: &mut Vec<u8>,
 ) -> Rcode {
-    let question = request.query.question;
-    let written = Message::parse(mem::take(out)).ok();
+    let request = &received.request(query);
+    let filtered = |message| match block.access() {
+        Some(rules) => rules.filter(request, received.is_signed, message),
+        None => Some(message),
+    };
+    let written = Message::parse(mem::take(out)).ok().and_then(filtered);
     let reverted = written.and_then(|message| {
         if reverts.is_empty() {
             return Some(message);
@@ -273,7 +278,8 @@ pub(crate) fn finish(
         for revert in reverts.iter().rev() {
             revert.revert(&mut reply);
         }
-        reply.to_message(question)
+        // The aliases that led here are only now part of the response.
+        reply.to_message(query.question).and_then(filtered)
     });
     let Some(mut message) = reverted else {
         writer::empty(out, request.query, frame, Rcode::SERVFAIL, false);

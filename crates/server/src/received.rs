@@ -49,6 +49,8 @@ pub(crate) struct Received<'a> {
     pub(crate) looked_at: Instant,
     /// How many aliases led from the client's question to this one.
     pub(crate) aliases: u8,
+    /// Whether the client's query had a valid TSIG signature.
+    pub(crate) is_signed: bool,
 }
 
 // === impl Received ===

@@ -97,6 +97,7 @@ impl Responder {
                     now,
                     looked_at: now,
                     aliases: 0,
+                    is_signed: false,
                 };
                 let step = handle::go_on(&batch, short_way, received, out, missed, tallies);
                 if let Step::Respond = step {

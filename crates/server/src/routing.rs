@@ -13,6 +13,7 @@ use crate::Hooks;
 use crate::ListenerSettings;
 use crate::Request;
 use crate::SocketOptions;
+use crate::access::AccessRules;
 use crate::block::Routes;
 use crate::block::closest;
 use crate::block::of_query;
@@ -49,8 +50,9 @@ impl Routing {
             ..Hooks::default()
         };
         let zones: Arc<Routes> = zones.into();
+        let access = AccessRules::of(&zones);
         for (_, block) in zones.iter() {
-            block.meet(&zones);
+            block.meet(&zones, access.as_ref());
         }
         Self {
             zones,

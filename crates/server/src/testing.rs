@@ -156,6 +156,7 @@ pub(crate) fn received(message: &[u8], transport: Transport) -> Received<'_> {
         now: now(),
         looked_at: now(),
         aliases: 0,
+        is_signed: false,
     }
 }
 

@@ -174,6 +174,7 @@ fn trace_over(
         now: now(),
         looked_at: now(),
         aliases: 0,
+        is_signed: false,
     };
     let read = Query::read(&message);
     let found = read.as_ref().ok().and_then(|query| {

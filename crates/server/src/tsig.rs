@@ -54,7 +54,7 @@ impl Tsig {
         message: &[u8],
         limit: usize,
     ) -> Result<Option<Signing>, Unsigned> {
-        if !self.zones.iter().any(|zone| query.qname.is_within(zone)) {
+        if !self.covers(query) {
             return Ok(None);
         }
         let signer = self.keys.verify(message, unix_seconds());
@@ -66,13 +66,30 @@ impl Tsig {
     }
 
     /// Whether a message has to be signed.
-    fn requires(&self, query: &Query<'_>) -> bool {
+    pub(crate) fn requires(&self, query: &Query<'_>) -> bool {
         let Self { types, opcodes, .. } = self;
         let opcode = query.flags.opcode();
+        self.covers(query)
+            && (types
+                .as_ref()
+                .is_none_or(|some| some.contains(&query.qtype))
+                || opcodes.as_ref().is_none_or(|some| some.contains(&opcode)))
+    }
+
+    fn covers(&self, query: &Query<'_>) -> bool {
+        self.zones.iter().any(|zone| query.qname.is_within(zone))
+    }
+
+    /// Returns whether any ordinary query has to be signed, as opposed to transfers only.
+    pub(crate) fn restricts_queries(&self) -> bool {
+        let is_ordinary = |qtype: &Rtype| !matches!(*qtype, Rtype::AXFR | Rtype::IXFR);
+        let Self { types, opcodes, .. } = self;
         types
             .as_ref()
-            .is_none_or(|some| some.contains(&query.qtype))
-            || opcodes.as_ref().is_none_or(|some| some.contains(&opcode))
+            .is_none_or(|some| some.iter().any(is_ordinary))
+            || opcodes
+                .as_ref()
+                .is_none_or(|some| some.contains(&Opcode::QUERY))
     }
 }
 

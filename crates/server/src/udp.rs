@@ -366,6 +366,7 @@ impl Worker {
             now,
             looked_at: now,
             aliases: 0,
+            is_signed: false,
         }
     }
 

@@ -241,7 +241,7 @@ impl Pending {
 
     /// Whether the response is changed once it is written.
     fn is_finished_last(&self) -> bool {
-        !self.sent.is_empty() || !self.block.finishers().is_empty()
+        !self.sent.is_empty() || self.block.changes_responses()
     }
 
     /// Passes an answer on. Gives the code of the response, and who gave the
@@ -295,7 +295,7 @@ impl Pending {
         out: &mut Vec<u8>,
     ) {
         if self.sent.is_empty() {
-            if !self.block.finishers().is_empty() {
+            if self.block.changes_responses() {
                 done.rcode = self.put_back(&self.block, &[], query, out);
             }
             return self.report(&self.block, query, &done, tallies, out);
@@ -321,7 +321,7 @@ impl Pending {
     ) -> Rcode {
         let received = self.received();
         let frame = received::frame(Some(block), query, &received);
-        pipeline::finish(block, reverts, &received.request(query), &frame, out)
+        pipeline::finish(block, reverts, query, &received, &frame, out)
     }
 
     /// Tells metrics and logs of a query and its response.

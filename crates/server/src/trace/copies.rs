@@ -123,8 +123,8 @@ fn copy(block: &Block, notes: &Notes) -> Block {
         resolver: block.resolver().map(Resolver::without_cache),
         last: stages(block.last()),
         finishers: finishers.collect(),
-        // Nothing is signed, no zone is handed over, and none is fetched.
-        tsig: None,
+        tsig: block.tsig().cloned(),
+        // No zone is handed over, and none is fetched.
         transfers: None,
         notified: None,
         // Who wants to know is told what is known now.
@@ -210,6 +210,10 @@ impl Guard for Telling<dyn Guard> {
         };
         self.notes.add(self.plugin(), word);
         verdict
+    }
+
+    fn acl(&self) -> Option<&crate::Acl> {
+        self.inner.acl()
     }
 
     fn passed_options(&self) -> Vec<u16> {

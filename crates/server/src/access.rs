@@ -1,0 +1,138 @@
+//! Applies `acl` and `tsig` to every name that a response reveals.
+//!
+//! Guards see only the name in the query. A response can lead on to other names through CNAME and
+//! DNAME records, and can carry addresses in its additional section. Those may come from the
+//! table, a zone, the cache or an upstream, so they are checked in one place, once the response is
+//! complete: a client gets no record that it would be denied if it queried for it directly.
+
+use std::sync::Arc;
+
+use portolan_proto::{
+    Flags, Message, Name, Qname, Query, Rcode, Reply, ReplyRecord, Rtype, Section,
+};
+
+use crate::block::{Routes, of_query};
+use crate::{Block, Request};
+
+/// The access rules of all server blocks of a listener.
+#[derive(Debug)]
+pub(crate) struct AccessRules {
+    /// Copies of the blocks that keep only their view and their rules. Unlike the blocks
+    /// themselves, they can be shared by every block without a reference cycle.
+    routes: Box<Routes>,
+}
+
+// === impl AccessRules ===
+
+impl AccessRules {
+    /// Collects the rules of a listener, or returns `None` if it has none.
+    pub(crate) fn of(routes: &Routes) -> Option<Arc<Self>> {
+        let has_rules = routes.iter().any(|(_, block)| block.has_access_rules());
+        has_rules.then(|| {
+            let strip = |(zone, block): &(Name, Arc<Block>)| {
+                (zone.clone(), Arc::new(block.access_rules_only()))
+            };
+            let routes = routes.iter().map(strip).collect();
+            Arc::new(Self { routes })
+        })
+    }
+
+    /// Removes from a response what the client may not see. The name and type of the response's
+    /// own question have been checked by the guards. Returns `None` if the rest cannot be written.
+    pub(crate) fn filter(
+        &self,
+        request: &Request<'_>,
+        is_signed: bool,
+        response: Message,
+    ) -> Option<Message> {
+        let Some((qname, qtype, qclass)) = response.question() else {
+            return Some(response);
+        };
+        let reveals_more = |record: portolan_proto::Record<'_>| match record.section {
+            Section::Answer => record.rtype != qtype,
+            Section::Authority => false,
+            Section::Additional => true,
+        };
+        if !response.records().any(reveals_more) {
+            return Some(response);
+        }
+        let qname = qname.to_name();
+        let permits = |name: &Name, rtype: Rtype| {
+            (name, rtype) == (&qname, qtype) || self.permits(request, is_signed, name.into(), rtype)
+        };
+        let mut reply = Reply::of(&response);
+        let before = (reply.records.len(), reply.rcode);
+        cut_chain(&mut reply, &qname, |target| permits(target, qtype));
+        reply
+            .records
+            .retain(|record| match (record.section, covered_type(record)) {
+                // Validators and caches need the SOA and the proofs, which hold no data of the name.
+                (Section::Authority, _) | (Section::Answer, Rtype::CNAME | Rtype::DNAME) => true,
+                (_, rtype) => permits(&record.owner, rtype),
+            });
+        if (reply.records.len(), reply.rcode) == before {
+            return Some(response);
+        }
+        reply.flags.0 &= !Flags::AUTHENTIC_DATA;
+        let (qtype, qclass) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
+        let question = [qname.as_wire(), &qtype, &qclass].concat();
+        reply.to_message(&question)
+    }
+
+    /// Returns whether the client of `request` would get an answer for another name and type.
+    fn permits(&self, request: &Request<'_>, is_signed: bool, qname: Qname, qtype: Rtype) -> bool {
+        let query = &Query {
+            qname,
+            qtype,
+            ..*request.query
+        };
+        let request = Request { query, ..*request };
+        of_query(&self.routes, &request).is_none_or(|(_, block)| {
+            let mut guards = block.guards().iter();
+            guards.all(|guard| guard.acl().is_none_or(|acl| acl.permits(&request)))
+                && (is_signed || !block.tsig().is_some_and(|tsig| tsig.requires(query)))
+        })
+    }
+}
+
+/// Ends a chain of aliases at the first target that is not permitted. The alias stays. Everything
+/// about the target goes, including whether it exists.
+fn cut_chain(reply: &mut Reply, qname: &Name, permits: impl Fn(&Name) -> bool) {
+    let mut owners = vec![qname.clone()];
+    while let Some(target) = owners.last().and_then(|owner| target_of(reply, owner)) {
+        if owners.contains(&target) {
+            return;
+        }
+        if !permits(&target) {
+            reply.rcode = Rcode::NOERROR;
+            return reply.records.retain(|record| {
+                let is_dname = covered_type(record) == Rtype::DNAME;
+                let leads_here = |owner: &Name| {
+                    *owner == record.owner || is_dname && owner.is_within(&record.owner)
+                };
+                record.section == Section::Answer && owners.iter().any(leads_here)
+            });
+        }
+        owners.push(target);
+    }
+}
+
+fn target_of(reply: &Reply, owner: &Name) -> Option<Name> {
+    let mut answers = reply
+        .records
+        .iter()
+        .filter(|it| it.section == Section::Answer);
+    let alias = answers.find(|it| it.rtype == Rtype::CNAME && it.owner == *owner)?;
+    Name::from_wire(&alias.rdata).ok()
+}
+
+/// Returns the type of a record, or the type that it signs.
+fn covered_type(record: &ReplyRecord) -> Rtype {
+    match (record.rtype, record.rdata.first_chunk()) {
+        (Rtype::RRSIG, Some(covered)) => Rtype(u16::from_be_bytes(*covered)),
+        (rtype, _) => rtype,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,99 @@
+use std::net::{IpAddr, Ipv4Addr};
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::testing::{a, ask, block, cname, layer, name, shared, table};
+use crate::{Acl, AclAction, AclPolicy, AclRule, BlockParts, Guard, Routing, Tsig};
+
+/// Names in two zones, which may have a server block each.
+const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
+
+/// A rule that may deny a name: `tsig` if there is no action, and `acl` otherwise.
+#[derive(Clone, Debug)]
+struct Rule {
+    zone: &'static str,
+    action: Option<AclAction>,
+    qtype: Option<Rtype>,
+    is_for_client: bool,
+}
+
+fn rules() -> impl Strategy<Value = Vec<Rule>> {
+    use AclAction::{Allow, Block, Drop, Filter};
+    let zone = prop::sample::select([&NAMES[..], &["one", "two"]].concat());
+    let action = prop::option::of(prop::sample::select(vec![Allow, Block, Filter, Drop]));
+    let qtype = prop::option::of(prop::sample::select(vec![Rtype::A, Rtype::AAAA]));
+    let rule =
+        (zone, action, qtype, any::<bool>()).prop_map(|(zone, action, qtype, is_for_client)| {
+            Rule {
+                zone,
+                action,
+                qtype,
+                is_for_client,
+            }
+        });
+    prop::collection::vec(rule, 0..3)
+}
+
+fn block_with(rules: &[Rule], families: &crate::Families) -> Arc<Block> {
+    let acl = rules.iter().filter_map(|rule| {
+        let address = Ipv4Addr::new(if rule.is_for_client { 127 } else { 10 }, 0, 0, 1);
+        let policy = AclPolicy {
+            action: rule.action?,
+            types: rule.qtype.into_iter().collect(),
+            networks: vec![IpAddr::from(address).into()],
+        };
+        Some(AclRule {
+            zones: vec![name(rule.zone)],
+            policies: vec![policy],
+        })
+    });
+    let acl: Arc<[AclRule]> = acl.collect();
+    let guard = || Arc::new(Acl::new(Arc::clone(&acl), families, "", "")) as Arc<dyn Guard>;
+    let tsig = rules
+        .iter()
+        .find(|rule| rule.action.is_none())
+        .map(|rule| Tsig {
+            zones: vec![name(rule.zone)],
+            types: rule.qtype.map(|qtype| vec![qtype]),
+            opcodes: Some(Vec::new()),
+            ..Tsig::default()
+        });
+    Arc::new(Block::new(BlockParts {
+        guards: (!acl.is_empty()).then(guard).into_iter().collect(),
+        tsig: tsig.map(Arc::new),
+        ..block(vec![layer(0)])
+    }))
+}
+
+proptest! {
+    /// Each name is an alias of a later one, or has an address.
+    #[test]
+    fn an_alias_reveals_exactly_what_direct_queries_do(
+        order in Just(NAMES.to_vec()).prop_shuffle(),
+        steps in prop::collection::vec(0..3_usize, NAMES.len()),
+        root_rules in rules(),
+        own_rules in prop::option::of(rules()),
+    ) {
+        let next = |at: usize| Some(at + steps[at]).filter(|next| *next > at && *next < order.len());
+        let rows: Vec<_> = (0..order.len())
+            .map(|at| (0, order[at], next(at).map_or_else(|| a(1), |next| cname(order[next]))))
+            .collect();
+        let shared = shared(table(&rows));
+        let root = (Name::root(), block_with(&root_rules, &shared.families));
+        let own = own_rules.map(|rules| (name("two"), block_with(&rules, &shared.families)));
+        let routing = Routing::new(std::iter::once(root).chain(own), None);
+        let owners = |at: usize| -> Vec<Name> {
+            let response = ask(&shared, &routing, order[at], Rtype::A);
+            let records = response.iter().flat_map(Message::records);
+            records.filter_map(|record| record.owner()).collect()
+        };
+        for start in 0..order.len() {
+            let expected: Vec<Name> = std::iter::successors(Some(start), |at| next(*at))
+                .take_while(|at| !owners(*at).is_empty())
+                .map(|at| name(order[at]))
+                .collect();
+            prop_assert_eq!(owners(start), expected);
+        }
+    }
+}
