@@ -4,9 +4,11 @@ use std::process::Command;
 
 use anyhow::ensure;
 
+use super::house::Engine;
 use crate::cli::site::BINARY;
 use crate::cli::site::Site;
 use crate::cli::site::finish;
+use crate::dns::upstream::Upstream;
 use crate::observe::http;
 
 /// A server with a name, and with `console` as the test has it.
@@ -42,7 +44,7 @@ fn the_server_is_called_by_its_own_names() -> anyhow::Result<()> {
         ("127.0.0.1:8080", 200),
         ("nas", 200),
         ("nas.lan", 200),
-        ("dns.example.org", 200),
+        ("dns.example.org", 421),
         ("pages.example.com:8080", 200),
         ("evil.example", 421),
         ("other.example.org", 421),
@@ -108,4 +110,117 @@ fn pages_move_and_go_at_a_reload() -> anyhow::Result<()> {
     let ended = finish(command, "")?;
     ensure!(ended.code == Some(0), "{ended:?}");
     site.end()
+}
+
+#[test]
+fn only_local_names_that_point_to_this_host_are_accepted() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("proxy", "dns.example.org");
+    let target = ("portolan.target", "dns.example.org");
+    engine.run_with(
+        "alias",
+        &[("joyride.host.name", "alias.example.org"), target],
+    );
+    let list = "0.0.0.0 ads.example\n127.0.0.1 tracker.example\n192.0.2.99 tv.example.org\n";
+    let site = engine.serve("hosts list {\nfallthrough\n}", &[("list", list)])?;
+    site.ports
+        .await_address("alias.example.org", [192, 0, 2, 10])?;
+    site.ports
+        .await_address("tv.example.org", [192, 0, 2, 99])?;
+    for (host, expected) in [
+        ("dns.example.org", 200),
+        ("alias.example.org", 200),
+        ("ads.example", 421),
+        ("tracker.example", 421),
+        ("tv.example.org", 421),
+    ] {
+        let found = status(site.ports.health, host, "/api/v1/records", &[])?;
+        ensure!(found == expected, "{host}: {found}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_client_that_acl_restricts_cannot_read() -> anyhow::Result<()> {
+    let guest = "acl int.example {\nblock net 127.0.0.0/8\n}";
+    let token = format!("Authorization: Bearer {TOKEN}");
+    for (lines, fields, expected) in [
+        (guest, &[][..], 403),
+        ("acl {\nallow net 192.0.2.0/24\ndrop\n}", &[], 403),
+        ("acl {\nfilter type TXT net 127.0.0.1\n}", &[], 403),
+        ("acl {\nallow net 127.0.0.1\nblock\n}", &[], 200),
+        (
+            "acl {\nfilter type AAAA\nblock net 192.0.2.0/24\n}",
+            &[],
+            200,
+        ),
+        (
+            &format!("{guest}\nconsole {{\nallow_from any\n}}"),
+            &[],
+            403,
+        ),
+        (
+            &format!("{guest}\nconsole {{\nallow_from 127.0.0.1/32\n}}"),
+            &[],
+            200,
+        ),
+        (
+            &format!("{guest}\nconsole {{\ntoken_file token\n}}"),
+            &[&*token],
+            200,
+        ),
+    ] {
+        let site = start(lines)?;
+        for path in [
+            "/",
+            "/api/v1/records",
+            "/api/v1/explain?name=a&client=192.0.2.1",
+        ] {
+            let found = status(site.ports.health, "localhost", path, fields)?;
+            ensure!(found == expected, "{lines} {path}: {found}");
+        }
+        ensure!(site.health()?.0 == 200);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_cross_origin_request_causes_no_upstream_query() -> anyhow::Result<()> {
+    let upstream = Upstream::answering(60)?;
+    let site = Site::start(&format!(
+        ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nforward . {}\n}}",
+        upstream.addr()
+    ))?;
+    let browser = "User-Agent: Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/140.0";
+    for (fields, is_resolved) in [
+        (&[browser][..], false),
+        (&[browser, "Referer: http://evil.example/nas:8080"], false),
+        (&["Origin: null"], false),
+        (
+            &["Sec-Fetch-Site: same-site", "Referer: http://nas:8080/"],
+            false,
+        ),
+        (&[browser, "Referer: http://nas:8080/explain?name=a"], true),
+        (
+            &[
+                browser,
+                "Referer: http://proxy/dns/",
+                "X-Forwarded-Host: proxy",
+            ],
+            true,
+        ),
+        (&[browser, "Sec-Fetch-Site: none"], true),
+        (&["User-Agent: curl/8.14.1"], true),
+    ] {
+        for path in ["/explain", "/api/v1/explain"] {
+            let before = upstream.count();
+            let path = format!("{path}?name=n{before}.example.net&resolve=true");
+            ensure!(status(site.ports.health, "nas:8080", &path, fields)? == 200);
+            ensure!(
+                (upstream.count() > before) == is_resolved,
+                "{path} {fields:?}"
+            );
+        }
+    }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! What a server block has around its local names and its upstreams. Each directive that
 //! guards, answers or changes answers has a module of its own here.
 
-mod acl;
+pub(crate) mod acl;
 mod any;
 mod bufsize;
 mod chaos;

@@ -245,8 +245,7 @@ impl Supervisor {
         self.report_admin_ports(&mut admin, &askers);
         self.generation.count_for_readiness(&next, &self.parts);
         let neighbors = self.parts.sources.network.neighbors();
-        let console = config.console.as_ref().map(|console| &console.value);
-        self.parts.access.replace(console, neighbors);
+        self.parts.access.replace(config, neighbors);
         self.parts.server.commit(dns);
         self.admin.commit(admin);
         self.readiness.set_monitor(monitor);

@@ -1,5 +1,7 @@
 //! What a snapshot says about a name.
 
+use std::net::IpAddr;
+
 use portolan_proto::MAX_NAME;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
@@ -94,13 +96,25 @@ impl Snapshot {
         exists.unwrap_or_else(|| self.synthesize(layer, qname, qtype))
     }
 
-    /// Whether any layer has records for a name, be it by a wildcard. The name is in
-    /// lower-case wire form.
-    pub fn knows(&self, name: &[u8]) -> bool {
-        self.layers().iter().any(|view| {
-            let found = self.lookup(view.id, name, Rtype::A);
-            !matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal { .. })
-        })
+    /// Returns the addresses that any layer has for a name, following aliases within the table.
+    /// The name is in lower-case wire form.
+    pub fn addresses(&self, name: &[u8]) -> Vec<IpAddr> {
+        let (mut name, mut addresses) = (name.to_vec(), Vec::new());
+        for _ in 0..=MAX_CHAIN {
+            let mut target = None;
+            for view in self.layers() {
+                for qtype in [Rtype::A, Rtype::AAAA] {
+                    match self.lookup(view.id, &name, qtype) {
+                        Lookup::Answer(set) => addresses.extend(set.rdata().filter_map(address)),
+                        Lookup::Cname(set) => target = set.target(),
+                        _ => {}
+                    }
+                }
+            }
+            let Some(target) = target else { break };
+            name = target.as_wire().to_vec();
+        }
+        addresses
     }
 
     /// What a wildcard says about a name that does not exist.
@@ -174,6 +188,12 @@ impl Snapshot {
             .find(|run| run.entries().any(|entry| entry.slot != Slot::Empty))
             .is_some_and(|run| run.of_slot(Slot::Wildcard).next().is_some())
     }
+}
+
+fn address(rdata: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
+        .ok()
 }
 
 /// What one RRset of an owner says about a type.

@@ -16,6 +16,7 @@ mod address;
 mod connection;
 mod engine;
 mod health;
+mod origin;
 mod readers;
 mod route;
 mod routes;

@@ -32,7 +32,9 @@ impl Console {
             qtype: *rtype,
             client: client.to_canonical(),
         };
-        let trace = self.trace(&inquiry, to, asked.resolve).await;
+        // A foreign page must not be able to make this server send queries.
+        let resolve = asked.resolve && !request.is_cross_origin;
+        let trace = self.trace(&inquiry, to, resolve).await;
         let trace = trace.ok_or_else(|| Fault {
             parameter: None,
             detail: "no listener is open yet".to_owned(),

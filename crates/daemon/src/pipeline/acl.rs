@@ -11,12 +11,17 @@ pub(super) fn guard(
     block: &ServerBlock,
     families: &Families,
 ) -> Option<impl Fn(&str) -> Arc<dyn Guard> + use<>> {
-    let rules: Arc<[_]> = block.acl.iter().map(|rule| acl_rule(&rule.value)).collect();
+    let rules: Arc<[_]> = rules(block);
     let (families, view) = (families.clone(), block.view_name().to_owned());
     let guard = move |listener: &str| -> Arc<dyn Guard> {
         Arc::new(Acl::new(Arc::clone(&rules), &families, listener, &view))
     };
     (!block.acl.is_empty()).then_some(guard)
+}
+
+/// Returns the rules of a block, in the order of the text.
+pub(crate) fn rules(block: &ServerBlock) -> Arc<[AclRule]> {
+    block.acl.iter().map(|rule| acl_rule(&rule.value)).collect()
 }
 
 /// A rule of `acl`.

@@ -24,6 +24,8 @@ use super::route::{is_api, problem};
 pub struct Readers {
     /// Whether a client may.
     pub networks: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
+    /// Whether `acl` denies a client something that others get.
+    pub is_restricted: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
     /// Whether a name leads to this server, beside those that always may.
     pub names: Arc<dyn Fn(&str) -> bool + Send + Sync>,
     /// The token of those who may from anywhere, and may change something as well.
@@ -72,6 +74,13 @@ impl Readers {
         if !(self.networks)(client) {
             let detail = format!(
                 "{client} is not in a network that may read: add it to allow_from of console"
+            );
+            return Err(Refusal::new(StatusCode::FORBIDDEN, detail));
+        }
+        if (self.is_restricted)(client) {
+            let detail = format!(
+                "acl restricts the queries of {client}, and the console shows all names: to let \
+                 it read anyway, add its address to allow_from of console"
             );
             return Err(Refusal::new(StatusCode::FORBIDDEN, detail));
         }
@@ -162,7 +171,7 @@ pub(super) static PRECAUTIONS: LazyLock<HeaderMap> = LazyLock::new(|| {
             ),
         ),
         (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-        (REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
+        (REFERRER_POLICY, HeaderValue::from_static("same-origin")),
         (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
     ])
 });
@@ -174,6 +183,7 @@ mod tests {
     #[test]
     fn a_reader_is_near_and_calls_the_server_by_its_name() {
         let readers = Readers {
+            is_restricted: Arc::new(|_| false),
             networks: Arc::new(|client| matches!(client, IpAddr::V4(v4) if v4.is_private())),
             names: Arc::new(|name| name == "dns.example.org"),
             token: Arc::new(|| Some(Arc::from(*b"secret"))),

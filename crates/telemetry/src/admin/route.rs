@@ -68,6 +68,8 @@ pub struct Request {
     pub client: Option<IpAddr>,
     /// The id of the event that the client heard last, if it was there before.
     pub last_event: Option<String>,
+    /// Whether a page of another site may have made the browser send this request.
+    pub is_cross_origin: bool,
     /// Tags of the answers that the client has (RFC 9110 §13.1.2).
     tags: Option<String>,
 }
@@ -170,6 +172,7 @@ impl Request {
             query,
             client,
             last_event: field(LAST_EVENT_ID),
+            is_cross_origin: super::origin::is_cross_origin(fields),
             tags: field(IF_NONE_MATCH),
         }
     }

@@ -676,6 +676,7 @@ fn services() -> Services {
         metrics,
         readiness: Readiness::default(),
         readers: Readers {
+            is_restricted: Arc::new(|_| false),
             networks: Arc::new(|client| client.is_loopback()),
             names: Arc::new(|name| name == "dns.example"),
             token: Arc::new(|| None),
