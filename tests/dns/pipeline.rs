@@ -319,7 +319,7 @@ fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
         for _ in 0..2 {
             for (name, address, ttl) in [
                 ("nas.test", "2001:db8:64::c633:6401", 600),
-                ("v4.test", "2001:db8:64::c000:207", 120),
+                ("v4.example", "2001:db8:64::c000:207", 120),
                 ("both.test", "2001:db8::7", 300),
             ] {
                 let response = client.query(name, RecordType::AAAA)?;
@@ -334,7 +334,7 @@ fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
             }
             let response = client.query("gone.test", RecordType::AAAA)?;
             assert_eq!(rcode(&response), ResponseCode::NXDomain);
-            let response = client.query("v4.test", RecordType::A)?;
+            let response = client.query("v4.example", RecordType::A)?;
             assert_eq!(addresses(&response), ips(&["192.0.2.7"]));
         }
     }
