@@ -2,7 +2,7 @@
 
 use crate::message::read_name;
 use crate::query::{RawRecord, skip_name};
-use crate::{HEADER_LEN, Name, Rtype};
+use crate::{Class, HEADER_LEN, Name, Rtype};
 
 /// The TSIG record that ends a message.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ impl<'a> Signature<'a> {
     /// # Errors
     ///
     /// RFC 8945 §5.1: a TSIG record is the last of the additional section, and the only
-    /// one.
+    /// one. Its class is ANY and its TTL is 0.
     pub fn find(message: &'a [u8]) -> Result<Option<Self>, Misplaced> {
         Self::walk(message).ok_or(Misplaced)
     }
@@ -53,6 +53,11 @@ impl<'a> Signature<'a> {
             let record = RawRecord::read(message, at)?;
             if record.rtype == Rtype::TSIG {
                 let is_last = index == count && *last != [0, 0] && record.end == message.len();
+                // RFC 8945 §4.2. The MAC is computed over these values, so it would not
+                // reveal others.
+                if record.class != Class::ANY || record.ttl != 0 {
+                    return None;
+                }
                 let found = Self {
                     start: at,
                     key: read_name(message, at)?,
@@ -95,6 +100,16 @@ mod tests {
         assert_eq!(found(&[tsig, tsig]), Err(Misplaced));
         assert_eq!(found(&[tsig, b"x"]), Err(Misplaced));
         assert!(Signature::find(&message(&[tsig])[..30]).is_err());
+    }
+
+    #[test]
+    fn a_signature_with_another_class_or_ttl_is_malformed() {
+        for tsig in [
+            b"\0\0\xfa\0\x01\0\0\0\0\0\0",
+            b"\0\0\xfa\0\xff\0\0\0\x01\0\0",
+        ] {
+            assert!(Signature::find(&message(&[tsig])).is_err());
+        }
     }
 
     #[test]

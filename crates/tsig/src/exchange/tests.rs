@@ -107,8 +107,8 @@ fn no_octet_of_a_signed_message_can_be_changed() {
         let mut changed = query.clone();
         changed[at] ^= 1;
         let verified = keys().verify(&changed, NOW);
-        // The id may change on the way, and the class and TTL of the record say nothing.
-        let is_free = at < 2 || (QUERY.len() + 5..QUERY.len() + 11).contains(&at);
+        // The id may change on the way.
+        let is_free = at < 2;
         assert_eq!(matches!(verified, Ok(Some(_))), is_free, "octet {at}");
         assert!(!matches!(keys().verify(&query[..at], NOW), Ok(Some(_))));
     }
