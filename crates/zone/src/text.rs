@@ -3,6 +3,7 @@
 use std::io;
 use std::io::Write;
 
+use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 
 use crate::Zone;
@@ -24,8 +25,10 @@ impl Zone {
         // There is no other one.
         let others = self.rrsets().filter(|(_, set)| set.rtype() != Rtype::SOA);
         for (owner, set) in soa.into_iter().chain(others) {
-            let (owner, ttl, rtype) = (name(owner.as_wire()), set.ttl(), set.rtype());
-            for rdata in set.rdata() {
+            let (owner, rtype) = (name(owner.as_wire()), set.rtype());
+            for (record, rdata) in set.rotated(0).zip(set.rdata()) {
+                // RFC 4034 §3: each signature has the TTL of the RRset that it covers.
+                let ttl = RrsetRef::from_wire(record).ttl();
                 writeln!(out, "{owner} {ttl} IN {}", data(rtype, rdata))?;
             }
         }
@@ -57,6 +60,18 @@ mod tests {
         Zone::read(&apex, source, &mut |_, _| Err(String::new()))
             .unwrap()
             .zone
+    }
+
+    #[test]
+    fn each_signature_keeps_its_own_ttl() {
+        let zone = zone(
+            b"@ 60 SOA a b 1 2 3 4 5\n\
+              @ 60 RRSIG SOA 15 2 60 20300101000000 20200101000000 7 @ AQID\n\
+              @ 900 RRSIG NS 15 2 900 20300101000000 20200101000000 7 @ AQID\n",
+        );
+        let mut written = Vec::new();
+        zone.write_text(&mut written).unwrap();
+        assert_eq!(self::zone(&written).digest(), zone.digest());
     }
 
     #[test]
