@@ -67,7 +67,10 @@ impl Difference {
     /// what is added: then this is about another version. `None` as well if a record is
     /// not sound, or may not stand beside the others of its name.
     pub fn apply(&self, zone: &Zone) -> Option<Zone> {
-        let is_sound = |record: &ReplyRecord| master::is_sound(record.rtype, &record.rdata);
+        let is_sound = |record: &ReplyRecord| {
+            // RFC 2181 §8: a TTL has 31 bits.
+            record.ttl <= i32::MAX.unsigned_abs() && master::is_sound(record.rtype, &record.rdata)
+        };
         if !self.added.iter().all(is_sound) {
             return None;
         }
@@ -92,7 +95,7 @@ impl Difference {
             let sets = sets.into_values().filter(|records| !records.is_empty());
             let sets = sets.map(|records| RrsetRef::from_wire(&records.concat()).to_rrset());
             let sets: Vec<Rrset> = sets.collect();
-            if !build::may_stand(&key, &sets) {
+            if !build::may_stand(&key, &sets) || !sets.iter().all(has_consistent_ttls) {
                 return None;
             }
             let node = (!sets.is_empty()).then(|| {
@@ -105,6 +108,18 @@ impl Difference {
         let changes = changes.collect::<Option<Vec<Change>>>()?;
         Some(zone.with(&changes))
     }
+}
+
+/// Whether all records have one TTL (RFC 2181 §5.2). Signatures may have several, but no two
+/// of them differ in nothing else.
+fn has_consistent_ttls(set: &Rrset) -> bool {
+    if set.rtype() == Rtype::RRSIG {
+        let mut seen = BTreeSet::new();
+        let mut rdata = set.borrowed().rdata();
+        return rdata.all(|rdata| seen.insert(fields::canonical(Rtype::RRSIG, rdata)));
+    }
+    let mut records = set.rotated(0);
+    records.all(|record| RrsetRef::from_wire(record).ttl() == set.ttl())
 }
 
 /// Whether two records of an RRset are one: names in them may differ in case (RFC 4343).
@@ -219,6 +234,24 @@ mod tests {
         let mut headless = soa(2);
         headless.added.clear();
         assert!(headless.apply(&old).is_none());
+    }
+
+    #[test]
+    fn ttls_that_a_full_transfer_would_correct_are_not_added() {
+        let signature = "RRSIG A 15 2 60 20300101000000 20200101000000 7 @";
+        let old = zone(1, &format!("a A 192.0.2.1\na {signature} AQID\n"));
+        let apply = |record: &str, ttl| {
+            let mut step = Difference::between(&zone(1, ""), &zone(2, record), 10).unwrap();
+            step.added[1].ttl = ttl;
+            step.apply(&old)
+        };
+        assert!(apply("a A 192.0.2.2", 60).is_some());
+        assert!(apply("a A 192.0.2.2", 61).is_none());
+        assert!(apply("a A 192.0.2.1", 61).is_none());
+        assert!(apply(&format!("a {signature} AAAA"), 61).is_some());
+        assert!(apply(&format!("a {signature} AQID"), 61).is_none());
+        assert!(apply("b A 192.0.2.2", 0x7fff_ffff).is_some());
+        assert!(apply("b A 192.0.2.2", 0x8000_0000).is_none());
     }
 
     proptest! {
