@@ -12,6 +12,7 @@ use super::Place;
 use super::cursor::Data;
 use super::cursor::hex;
 use super::entry::Token;
+use super::entry::shown;
 use super::mnemonic::algorithm;
 use super::mnemonic::certificate;
 use super::mnemonic::rtype_of;
@@ -130,8 +131,8 @@ impl<'e, 't> Data<'e, 't> {
             Field::Hex => self.hex("hexadecimal digits")?,
             Field::Base64 => {
                 let text = self.joined("base 64")?;
-                let octets =
-                    base64(&text).ok_or_else(|| Fault::Expected("base 64", shown(&text)))?;
+                let octets = base64(&text)
+                    .ok_or_else(|| Fault::Expected("base 64", shown(text.as_bytes())))?;
                 self.out.extend_from_slice(&octets);
             }
             Field::Salt => {
@@ -199,8 +200,8 @@ impl<'e, 't> Data<'e, 't> {
     /// `expected`.
     fn hex(&mut self, expected: &'static str) -> Result<(), Fault> {
         let text = self.joined(expected)?;
-        let octets =
-            hex(&text).ok_or_else(|| Fault::Expected("hexadecimal digits", shown(&text)))?;
+        let octets = hex(&text)
+            .ok_or_else(|| Fault::Expected("hexadecimal digits", shown(text.as_bytes())))?;
         self.out.extend_from_slice(&octets);
         Ok(())
     }
@@ -253,9 +254,4 @@ fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
     });
     let groups: String = groups.collect::<Option<_>>()?;
     hex(&groups).filter(|octets| octets.len() == length)
-}
-
-/// The beginning of a text, for a message.
-fn shown(text: &str) -> String {
-    text.chars().take(64).collect()
 }

@@ -53,9 +53,18 @@ impl Token<'_> {
 
     /// The word as it is shown to people, cut after [`MAX_SHOWN`] octets.
     pub(crate) fn shown(&self) -> String {
-        let start = self.text.get(..MAX_SHOWN).unwrap_or(self.text);
-        String::from_utf8_lossy(start).into_owned()
+        shown(self.text)
     }
+}
+
+/// The beginning of a text for a message, with unprintable characters escaped.
+pub(super) fn shown(text: &[u8]) -> String {
+    let start = String::from_utf8_lossy(text.get(..MAX_SHOWN).unwrap_or(text));
+    let characters = start.chars().map(|character| match character {
+        '\\' | '"' | '\'' => character.to_string(),
+        _ => character.escape_debug().to_string(),
+    });
+    characters.collect()
 }
 
 // === impl Entries ===
@@ -235,7 +244,22 @@ const MAX_SHOWN: usize = 64;
 
 #[cfg(test)]
 mod tests {
+    use portolan_proto::{Class, Section};
+
     use super::*;
+
+    #[test]
+    fn mistakes_show_unprintable_characters_escaped() {
+        for (record, expected) in [
+            ("a. A \u{1b}[2J", r"'\u{1b}[2J'"),
+            ("a. A b\u{202e}\\.\u{fc}", "'b\\u{202e}\\.\u{fc}'"),
+            ("a. DNSKEY 257 3 15 AQ\u{1d}", r"'AQ\u{1d}'"),
+            ("a. DS 1 13 2 ab\u{7}", r"'ab\u{7}'"),
+        ] {
+            let fault = crate::read_record(record, Section::Answer, Class::IN).unwrap_err();
+            assert!(fault.to_string().ends_with(expected), "{fault}");
+        }
+    }
 
     #[test]
     fn words_are_found_as_people_write_them() {
