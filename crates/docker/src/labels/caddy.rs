@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use portolan_text::words;
 
+use super::problems::MAX_LABEL_TEXT;
 use crate::model::Facts;
 use crate::model::Labels;
 
@@ -46,13 +47,15 @@ pub(super) fn hosts<'a>(facts: Facts<'a>, prefix: &str) -> Vec<Hosts<'a>> {
         .filter_map(|(key, text)| Some((key.as_str(), text.as_str(), kind(key, prefix)?)));
     let mut labels: Vec<_> = of_caddy.collect();
     labels.sort_unstable_by_key(|(key, ..)| *key);
+    // A short template can insert a long label, so all templates share one limit.
+    let mut budget = MAX_LABEL_TEXT;
     let read = labels.into_iter().filter_map(|(key, text, kind)| {
         let text = match kind {
             Kind::Site | Kind::Hosts => text,
             Kind::Matcher => text.trim_start().strip_prefix("host")?,
         };
         let is_apart = kind != Kind::Matcher || text.starts_with(char::is_whitespace);
-        is_apart.then(|| read(key, text, facts))
+        is_apart.then(|| read(key, &fill_in(text, facts, &mut budget)))
     });
     read.collect()
 }
@@ -86,10 +89,9 @@ fn kind(key: &str, prefix: &str) -> Option<Kind> {
 }
 
 /// Reads the hosts in a text.
-fn read<'a>(key: &'a str, text: &str, facts: Facts<'_>) -> Hosts<'a> {
+fn read<'a>(key: &'a str, text: &str) -> Hosts<'a> {
     let (mut hosts, mut unknown) = (Vec::new(), Vec::new());
-    let text = fill_in(text, facts);
-    for word in words(&text) {
+    for word in words(text) {
         let word = word.trim_matches('`');
         if word.contains(['{', '}']) {
             unknown.push(word.to_owned());
@@ -123,7 +125,8 @@ fn host(address: &str) -> Option<&str> {
 
 /// Fills in the templates that refer to the container itself: `{{index .Labels "KEY"}}`
 /// and `{{index .Names 0}}`. Others stay as they are, without the spaces in them.
-fn fill_in<'a>(text: &'a str, facts: Facts<'_>) -> Cow<'a, str> {
+/// So do those whose value is longer than the bytes that are left in `budget`.
+fn fill_in<'a>(text: &'a str, facts: Facts<'_>, budget: &mut usize) -> Cow<'a, str> {
     if !text.contains("{{") {
         return Cow::Borrowed(text);
     }
@@ -141,8 +144,11 @@ fn fill_in<'a>(text: &'a str, facts: Facts<'_>) -> Cow<'a, str> {
             _ => None,
         };
         filled.push_str(before);
-        match value {
-            Some(value) => filled.push_str(value),
+        match value.filter(|value| value.len() <= *budget) {
+            Some(value) => {
+                *budget -= value.len();
+                filled.push_str(value);
+            }
             None => filled.push_str("{{...}}"),
         }
         rest = next;
@@ -227,6 +233,19 @@ mod tests {
         }
         let (hosts, unknown) = found(&[("caddy", "{$X} a.lan")]);
         assert_eq!((hosts.len(), unknown), (1, 1));
+    }
+
+    #[test]
+    fn templates_of_all_labels_insert_a_limited_amount_of_text() {
+        let value = format!("{:1$}", "a.lan", MAX_LABEL_TEXT / 4);
+        let templates = "{{index .Labels \"k\"}} ".repeat(3);
+        let labels = [
+            ("k", &*value),
+            ("caddy_0", &templates),
+            ("caddy_1", &templates),
+        ];
+        let (hosts, unknown) = found(&labels);
+        assert_eq!((hosts.len(), unknown), (4, 2));
     }
 
     /// The hosts, and how many words are not known.
