@@ -173,11 +173,25 @@ soak-pools seconds="3600":
 bench-pools *arguments:
     cargo bench --locked --bench pools -- {{ arguments }}
 
-# Fuzz one target, from what was found before and from our own seeds: query, message, https, proxy.
+# The coverage counters that guide libFuzzer. Unlike sanitizers, they work with the stable compiler.
+fuzz-flags := "--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 " + \
+    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table " + \
+    "-Cllvm-args=-sanitizer-coverage-trace-compares"
+
+# Fuzz one target of fuzz/README.md, starting from its seeds and from the inputs of earlier runs. Needs a C++ compiler.
+[working-directory: "fuzz"]
 fuzz target seconds="600":
-    mkdir -p fuzz/corpus/{{ target }}
-    cargo +nightly fuzz run --fuzz-dir fuzz {{ target }} fuzz/corpus/{{ target }} fuzz/seeds/{{ target }} -- \
-        -max_len=4096 -max_total_time={{ seconds }}
+    #!/usr/bin/env bash
+    set -euo pipefail
+    # With an explicit target, the flags do not apply to build scripts.
+    host="$(rustc --print host-tuple)"
+    RUSTFLAGS="{{ fuzz-flags }}" cargo build --release --target "$host" --target-dir target --bin {{ target }}
+    mkdir -p corpus/{{ target }} artifacts/{{ target }}
+    # Some targets write a file for each input, which is much faster in memory.
+    scratch="$(mktemp --directory --tmpdir=/dev/shm)"
+    trap 'rm -r "$scratch"' EXIT
+    TMPDIR="$scratch" "target/$host/release/{{ target }}" corpus/{{ target }} seeds/{{ target }} \
+        -artifact_prefix=artifacts/{{ target }}/ -max_len=4096 -max_total_time={{ seconds }} -print_final_stats=1
 
 # k8s_gateway at a real API server on loopback. PATH needs kube-apiserver, etcd, openssl, and a kubectl of 1.24 or later.
 real-kubernetes:

@@ -5,6 +5,8 @@
 //! programs are found forwards only: which marks could a name have? Read backwards,
 //! `a-team.example.org` may be the mark of A `team.example.org` or of `a-team.example.org`.
 
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod sealed;
 
 use portolan_proto::Name;

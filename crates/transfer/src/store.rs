@@ -150,5 +150,7 @@ const CONFIRMED: &str = "; confirmed ";
 /// What stands before the number of records.
 const RECORDS: &str = "; records ";
 
+#[cfg(any(test, fuzzing))]
+mod fuzz;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,8 @@
 //! Binding requests of STUN (RFC 8489).
 
+#[cfg(any(test, fuzzing))]
+mod fuzz;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

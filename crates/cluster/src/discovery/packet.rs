@@ -91,8 +91,20 @@ impl Packet {
 }
 
 #[cfg(test)]
+#[path = "../../../../fuzz/checks/discovery.rs"]
+mod fuzz;
+#[cfg(test)]
+#[path = "../../../../fuzz/mutations.rs"]
+mod mutations;
+
+#[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mutated_packets_have_a_printable_sender_or_none() {
+        mutations::run("discovery", 10_000, fuzz::check);
+    }
 
     #[test]
     fn the_datagram_is_that_of_joyride_and_a_number() {

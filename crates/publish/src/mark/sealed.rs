@@ -23,7 +23,7 @@ pub struct Seal(LessSafeKey);
 pub struct SealError;
 
 /// Longest text that is read, in octets.
-const MOST: u64 = 64 * 1024;
+pub(super) const MOST: u64 = 64 * 1024;
 
 // === impl Seal ===
 

@@ -1,0 +1,136 @@
+//! The `labels` fuzz target: whatever the labels say, the result is valid, bounded and printable.
+
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_table::LayerId;
+use portolan_text::{Part, Pattern, Placeholder};
+
+use crate::details::Details;
+use crate::labels::problems::MAX_PROBLEMS;
+use crate::labels::{MAX_TARGETS, MAX_TTL, Request, Target, Wanted, has_names, read};
+use crate::model::{Facts, Labels};
+use crate::pattern::Derived;
+
+/// Small enough for a short input to exceed it.
+const MAX_NAMES: usize = 8;
+
+/// A description quotes at most a key and two texts of 48 characters, each escaped.
+const MAX_DESCRIPTION: usize = 2_048;
+
+#[cfg(fuzzing)]
+impl crate::Config {
+    /// Runs the `labels` fuzz target.
+    pub fn fuzz_labels(input: &[u8]) -> bool {
+        check(input)
+    }
+}
+
+/// Treats the input as `KEY=VALUE` lines, which are both the labels and the environment of a
+/// container. A tab in a line stands for a line break. Returns whether there is a name.
+fn check(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input);
+    let lines: Vec<String> = text.lines().map(|line| line.replace('\t', "\n")).collect();
+    let request = read_lines(&lines);
+    // Each map of labels has another order of iteration.
+    assert_eq!(read_lines(&lines), request);
+
+    assert!(request.written <= request.names.len() && request.names.len() <= MAX_NAMES);
+    let distinct: HashSet<&Name> = request.names.iter().collect();
+    assert_eq!(distinct.len(), request.names.len());
+    request.names.iter().for_each(check_name);
+    check_record(request.target.as_ref(), request.ttl);
+    if let Some(published) = &request.published {
+        assert!(!request.is_withheld);
+        assert!(published.records.len() <= MAX_NAMES && published.publishers.len() <= MAX_NAMES);
+        for record in &published.records {
+            check_name(&record.name);
+            check_record(record.target.as_ref(), record.ttl);
+        }
+    }
+    if let Some(check) = &request.check {
+        assert!(check.timing.timeout <= check.timing.interval);
+        assert!(!check.check.canonical().contains(char::is_control));
+    }
+    assert!(request.problems.shown.len() <= MAX_PROBLEMS);
+    for description in &request.problems.shown {
+        assert!(description.len() <= MAX_DESCRIPTION, "{description}");
+        assert!(!description.contains(char::is_control), "{description:?}");
+    }
+    !request.names.is_empty() || request.published.is_some()
+}
+
+fn read_lines(lines: &[String]) -> Request {
+    let pairs = lines.iter().filter_map(|line| line.split_once('='));
+    let labels: Labels = pairs.map(|(key, text)| (key.into(), text.into())).collect();
+    let variables = serde_json::from_value(lines.into()).expect("a list of strings");
+    let details = Arc::new(Details::new("id", variables, String::new(), []));
+    let facts = Facts {
+        labels: &labels,
+        name: "app",
+        image: "",
+        details: Some(&details),
+    };
+    let pattern = |placeholder| Pattern(vec![Part::Value(placeholder), Part::Text(".lan".into())]);
+    let placeholders = [
+        Placeholder::Service,
+        Placeholder::Project,
+        Placeholder::Number,
+        Placeholder::Label("aliases".into()),
+    ];
+    let derived = Derived {
+        layer: LayerId(1),
+        patterns: placeholders.map(pattern).into(),
+        node: "node".into(),
+    };
+    let labels_only = Wanted {
+        keys: &["coredns.host.name".to_owned()],
+        rules: true,
+        caddy: &["caddy".to_owned()],
+        max_names: MAX_NAMES,
+        publishes: true,
+        ..Wanted::default()
+    };
+    if has_names(&labels, labels_only) {
+        let everything = Wanted {
+            nginx_proxy: true,
+            derived: Some(&derived),
+            ..labels_only
+        };
+        return read(facts, everything);
+    }
+    let request = read(facts, labels_only);
+    assert!(request.published.is_none());
+    request
+}
+
+fn check_name(name: &Name) {
+    assert_eq!(Name::from_host(&name.to_string()).ok().as_ref(), Some(name));
+}
+
+fn check_record(target: Option<&Target>, ttl: Option<u32>) {
+    assert!(ttl.is_none_or(|ttl| ttl <= MAX_TTL));
+    match target {
+        Some(Target::Addresses(addresses)) => {
+            assert!((1..=MAX_TARGETS).contains(&addresses.len()));
+            assert!(!addresses.iter().any(IpAddr::is_unspecified));
+        }
+        Some(Target::Public(targets)) => assert!((1..=MAX_TARGETS).contains(&targets.len())),
+        Some(Target::Alias(name)) => {
+            check_name(name);
+            assert!(!name.is_wildcard());
+        }
+        Some(Target::Host | Target::Own(_)) | None => {}
+    }
+}
+
+#[cfg(test)]
+#[path = "../../../../fuzz/mutations.rs"]
+mod mutations;
+
+#[test]
+fn mutated_labels_give_valid_names_within_the_limits() {
+    mutations::run("labels", 2_000, check);
+}

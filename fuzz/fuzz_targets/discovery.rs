@@ -1,0 +1,18 @@
+//! Discovery packets of the cluster.
+
+#![no_main]
+
+#[path = "../checks/discovery.rs"]
+mod discovery;
+#[expect(dead_code, reason = "the rest of the cluster is not compiled")]
+#[path = "../../crates/cluster/src/member.rs"]
+mod member;
+#[path = "../../crates/cluster/src/discovery/packet.rs"]
+mod packet;
+
+use libfuzzer_sys::fuzz_target;
+use packet::{MAX, Packet, Sender};
+
+fuzz_target!(|input: &[u8]| {
+    discovery::check(input);
+});

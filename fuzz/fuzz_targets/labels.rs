@@ -1,0 +1,9 @@
+//! Labels and environment variables of containers.
+
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|input: &[u8]| {
+    portolan_docker::Config::fuzz_labels(input);
+});

@@ -1,0 +1,13 @@
+//! The stored copies of secondary zones.
+
+#![no_main]
+
+#[path = "../scratch.rs"]
+mod scratch;
+
+use libfuzzer_sys::fuzz_target;
+use portolan_transfer::Store;
+
+fuzz_target!(|input: &[u8]| {
+    Store::new(scratch::DIRECTORY.clone()).fuzz(input);
+});

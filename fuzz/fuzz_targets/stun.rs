@@ -1,0 +1,9 @@
+//! Responses of STUN servers.
+
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|input: &[u8]| {
+    portolan_wan::Wan::fuzz_stun(input);
+});
