@@ -5,28 +5,33 @@
 //! is one way from the disk to whoever follows. Disk and parsing are the
 //! blocking pool's work.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use tokio::task;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::warn;
 
 use crate::paths;
 use crate::paths::Listing;
 use crate::paths::Selection;
 use crate::points::Points;
+use crate::problems;
 use crate::read::ReadError;
 use crate::read::ReadOrder;
 use crate::read::Reading;
 use crate::read::Seen;
 use crate::read::read;
+use crate::state::Fault;
 use crate::state::Files;
-use crate::state::Notice;
 use crate::state::Outcome;
+use crate::state::PathFault;
 use crate::watch::Watcher;
 
 /// What to follow, and how.
@@ -40,10 +45,14 @@ pub(crate) struct Target {
     pub(crate) missing: &'static str,
     /// Files, directories and patterns.
     pub(crate) paths: Vec<String>,
+    /// Paths that stock configurations name whether or not the user has files there.
+    pub(crate) optional: &'static [&'static str],
     /// Which members of directories and matches of patterns count.
     pub(crate) selection: Selection,
     /// Longest file that is read, in octets.
     pub(crate) max_size: u64,
+    /// The remedy for a file that is longer.
+    pub(crate) size_remedy: &'static str,
     /// How often to look even if no change is reported. `None` looks once.
     pub(crate) reload: Option<Duration>,
     /// Whether to ask the operating system for change notification.
@@ -64,6 +73,11 @@ pub(crate) struct Follower {
     watcher: Watcher,
     /// What to watch, as of the last look.
     points: Points,
+    /// Whether an optional file is missing from a directory that contains other, unread files.
+    has_unread_siblings: bool,
+    /// The subdirectories that the last look found.
+    directories: BTreeSet<PathBuf>,
+    reporter: Reporter,
 }
 
 /// What a look came to.
@@ -109,40 +123,63 @@ impl Follower {
             watcher: Watcher::new(target.notify && target.reload.is_some()),
             points: Points::default(),
             target: Arc::new(target),
+            has_unread_siblings: false,
+            directories: BTreeSet::new(),
+            reporter: Reporter::new(),
         }
     }
 
-    /// Looks at the files and reads what changed; tells the operator what
-    /// cannot be read.
+    /// Looks at the files and reads what changed.
     pub(crate) async fn look<P: Send + 'static>(
         &mut self,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
     ) -> Result<Look<P>, Stopped> {
+        let before = self.unreadable_paths();
         let listings = self.survey().await?;
-        let mut plan = self.files.observe(listings, clock());
-        let (loads, notices) = self.load(plan.reads, parse).await?;
-        plan.notices.extend(notices);
-        for notice in &plan.notices {
-            self.tell(notice);
+        self.directories.clear();
+        for listing in &listings {
+            if let Listing::Files { below, .. } = listing {
+                self.directories.extend(below.iter().cloned());
+            }
         }
-        let notices = plan.notices.iter();
-        let failures = notices.filter(|notice| matches!(notice, Notice::Unreadable(..)));
+        let plan = self.files.observe(listings, clock());
+        let loads = self.load(plan.reads, parse).await?;
         Ok(Look {
             loads,
             withdrawn: plan.withdrawn,
-            failures: failures.count() as u64,
+            failures: self.unreadable_paths().difference(&before).count() as u64,
         })
+    }
+
+    /// Returns what the last look found wrong.
+    pub(crate) fn faults(&self) -> Vec<PathFault> {
+        self.files.faults()
+    }
+
+    /// Returns whether the last look found a subdirectory at this path.
+    pub(crate) fn is_directory(&self, path: &str) -> bool {
+        self.directories.contains(Path::new(path))
+    }
+
+    /// Raises a problem for each fault that `is_relevant` accepts, and clears all others.
+    pub(crate) fn report(&self, is_relevant: impl Fn(&PathFault) -> bool) {
+        let mut faults = self.faults();
+        faults.retain(is_relevant);
+        problems::report_paths(
+            &self.reporter,
+            &self.target,
+            &faults,
+            self.has_unread_siblings,
+        );
     }
 
     /// Watches what the last look depended on.
     pub(crate) async fn watch(&mut self) {
         let points = std::mem::take(&mut self.points);
         if let Err(error) = self.watcher.follow(points).await {
-            warn!(
-                plugin = self.target.plugin,
-                %error,
-                "changes are found by looking every reload interval"
-            );
+            problems::raise_watch_fails(&self.reporter, &self.target, &error);
+        } else if !self.watcher.is_failing() {
+            self.reporter.retain(problems::FILE_WATCH_FAILS, |_| false);
         }
     }
 
@@ -174,9 +211,9 @@ impl Follower {
         }
     }
 
-    /// Name of the directive in logs.
-    pub(crate) fn plugin(&self) -> &'static str {
-        self.target.plugin
+    /// Returns what is followed.
+    pub(crate) fn target(&self) -> Arc<Target> {
+        Arc::clone(&self.target)
     }
 
     /// Makes the next look read every file anew, changed or not.
@@ -202,28 +239,28 @@ impl Follower {
     /// Lists what the paths stand for, and what to watch for that.
     async fn survey(&mut self) -> Result<Vec<Listing>, Stopped> {
         let target = Arc::clone(&self.target);
-        let (listings, points) = blocking(move || {
+        let (listings, points, has_unread_siblings) = blocking(move || {
             let mut points = Points::default();
             let listings = target.paths.iter().map(|path| {
                 let listing = paths::list(path, &target.selection);
                 points.follow(path, &listing);
                 listing
             });
-            (listings.collect(), points)
+            (listings.collect(), points, has_unread_siblings(&target))
         })
         .await?;
-        self.points = points;
+        (self.points, self.has_unread_siblings) = (points, has_unread_siblings);
         Ok(listings)
     }
 
-    /// Reads the files ordered; what the operator should know of them.
+    /// Reads the files ordered.
     async fn load<P: Send + 'static>(
         &mut self,
         orders: Vec<ReadOrder>,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
-    ) -> Result<(Vec<Load<P>>, Vec<Notice>), Stopped> {
+    ) -> Result<Vec<Load<P>>, Stopped> {
         if orders.is_empty() {
-            return Ok((Vec::new(), Vec::new()));
+            return Ok(Vec::new());
         }
         let (max_size, takes_parts) = (self.target.max_size, self.target.takes_parts);
         let attempts: Vec<_> = blocking(move || {
@@ -236,41 +273,38 @@ impl Follower {
         .await?;
         let now = clock();
         let mut loads = Vec::new();
-        let mut notices = Vec::new();
         for (order, outcome, parsed) in attempts {
             if let Outcome::Read(seen) = outcome {
                 let path = Arc::clone(&order.path);
                 loads.push(Load { path, seen, parsed });
             }
-            notices.extend(self.files.complete(&order, outcome, now));
+            self.files.complete(&order, outcome, now);
         }
-        Ok((loads, notices))
+        Ok(loads)
     }
 
-    /// Tells the operator.
-    fn tell(&self, notice: &Notice) {
-        let Target {
-            plugin,
-            kind,
-            missing,
-            ..
-        } = *self.target;
-        match notice {
-            Notice::Missing(path) => warn!(plugin, "{missing}: {path}"),
-            Notice::Unreadable(path, error) => warn!(
-                plugin,
-                file = %path,
-                error,
-                "{kind} cannot be read, what was read before stays in effect"
-            ),
-            Notice::TooMany(path) => warn!(
-                plugin,
-                path = %path,
-                "more than {} files, the first by name are read",
-                self.target.selection.max_files
-            ),
-        }
+    fn unreadable_paths(&self) -> BTreeSet<Arc<str>> {
+        let faults = self.faults().into_iter();
+        let unreadable =
+            faults.filter(|it| matches!(it.fault, Fault::TooLarge | Fault::Unreadable(..)));
+        unreadable.map(|it| it.path).collect()
     }
+}
+
+/// Returns whether an optional file is missing from an optional directory that contains files
+/// which are not configured. Blocks.
+fn has_unread_siblings(target: &Target) -> bool {
+    let is_optional = |path: &&str| target.optional.contains(path);
+    let optional = target.paths.iter().map(String::as_str).filter(is_optional);
+    let missing = optional.map(Path::new).filter(|path| !path.exists());
+    let directories = missing.filter_map(|path| path.parent()?.to_str());
+    directories.filter(is_optional).any(|directory| {
+        let Listing::Files { found, .. } = paths::list(directory, &target.selection) else {
+            return false;
+        };
+        let is_configured = |path: &str| target.paths.iter().any(|it| it == path);
+        !is_configured(directory) && found.iter().any(|file| !is_configured(&file.path))
+    })
 }
 
 /// Starts a task, which ends when it is cancelled.
@@ -302,7 +336,8 @@ fn attempt<P>(
         Err(ReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
             (Outcome::Unsettled, None)
         }
-        Err(error) => (Outcome::Failed(error.to_string()), None),
+        Err(ReadError::Io(error)) => (Outcome::Failed(error.into()), None),
+        Err(ReadError::TooLarge(_)) => (Outcome::Failed(Fault::TooLarge), None),
     }
 }
 

@@ -5,6 +5,7 @@ mod config;
 mod lines;
 mod metrics;
 mod parse;
+mod report;
 mod task;
 
 pub use config::Config;
@@ -17,6 +18,8 @@ pub use metrics::Families;
 pub use parse::MAX_NAMES_PER_LINE;
 pub use parse::MAX_NAMES_PER_POINTER;
 pub use task::HostsTask;
+#[cfg(test)]
+pub(crate) use task::target;
 
 /// Longest hosts file that is read, in octets.
 pub const MAX_FILE_SIZE: u64 = 64 << 20;

@@ -18,6 +18,7 @@
 //!   that is still being written.
 //! - `watch` wakes the task when the operating system reports a change.
 //! - `follow` drives all of it for a task.
+//! - `problems` describes what is wrong with a path, for the problem registry.
 
 #![forbid(unsafe_code)]
 
@@ -28,6 +29,7 @@ pub mod hosts;
 mod outlet;
 mod paths;
 mod points;
+mod problems;
 mod read;
 mod state;
 pub mod traefik;

@@ -106,6 +106,10 @@ pub(crate) struct Stamp {
 pub(crate) fn list(path: &str, selection: &Selection) -> Listing {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => list_directory(path, selection),
+        // `hosts /dev/null { ... }` is the usual way to serve only inline lines.
+        Ok(_) if path == NULL_DEVICE && selection.directories == Directories::Files => {
+            Members::new().listing(selection)
+        }
         Ok(metadata) => Listing::Files {
             found: vec![Found {
                 path: path.into(),
@@ -286,7 +290,7 @@ impl Stamp {
 /// Lists the files of a directory.
 fn list_directory(path: &str, selection: &Selection) -> Listing {
     if selection.directories == Directories::Refused {
-        return Listing::Unreadable(io::Error::other(NOT_A_FILE));
+        return Listing::Unreadable(io::Error::new(ErrorKind::IsADirectory, NOT_A_FILE));
     }
     let mut members = Members::new();
     match members.add(Path::new(path), selection) {
@@ -329,7 +333,13 @@ fn list_matches(path: &str, selection: &Selection) -> Listing {
     for found in matches {
         match found {
             Ok(path) => members.candidates.push(path),
-            Err(_) => members.complete = false,
+            Err(error) => {
+                members.complete = false;
+                members.failed.push(Found {
+                    path: error.path().to_string_lossy().into(),
+                    stamp: Err(error.into()),
+                });
+            }
         }
     }
     members.listing(selection)
@@ -350,6 +360,9 @@ fn is_left_over(name: &str) -> bool {
 fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
+
+/// The path that stands for no file at all.
+pub(crate) const NULL_DEVICE: &str = "/dev/null";
 
 /// Why a directory is refused. Whoever gets to see it has most likely not made
 /// the directory.
@@ -506,7 +519,7 @@ mod tests {
 
     #[test]
     fn a_path_that_is_no_regular_file_says_so() {
-        let Listing::Files { found, .. } = list("/dev/null", &Selection::ANY) else {
+        let Listing::Files { found, .. } = list("/dev/zero", &Selection::ANY) else {
             panic!("a device is there");
         };
         assert!(found.first().unwrap().stamp.is_err());

@@ -28,6 +28,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,19 +58,32 @@ pub(crate) struct Plan {
     pub(crate) reads: Vec<ReadOrder>,
     /// Files whose rows are to be withdrawn.
     pub(crate) withdrawn: Vec<Arc<str>>,
-    /// What the operator should know; each is told once until it ends.
-    pub(crate) notices: Vec<Notice>,
 }
 
-/// Something that an operator should know.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Notice {
+/// A path that does not supply what it should.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PathFault {
+    /// A configured path, or a file or directory below one.
+    pub(crate) path: Arc<str>,
+    /// What is wrong with it.
+    pub(crate) fault: Fault,
+    /// Whether content that was read from the path earlier is still in effect.
+    pub(crate) has_old_content: bool,
+}
+
+/// What is wrong with a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
     /// A configured path does not exist.
-    Missing(Arc<str>),
-    /// A path cannot be read; what was last read from it stays in effect.
-    Unreadable(Arc<str>, String),
-    /// A path stands for more files than are read.
-    TooMany(Arc<str>),
+    Missing,
+    /// A directory or a pattern has no files, which may be intended.
+    Empty,
+    /// A directory or a pattern has more files than are read.
+    TooMany,
+    /// A file exceeds the size limit.
+    TooLarge,
+    /// The path cannot be read, with the kind and the text of the error.
+    Unreadable(io::ErrorKind, String),
 }
 
 /// What reading a file came to.
@@ -80,7 +94,7 @@ pub(crate) enum Outcome {
     /// It was read, and is in effect from now on.
     Read(Seen),
     /// It cannot be read.
-    Failed(String),
+    Failed(Fault),
 }
 
 /// A configured path.
@@ -88,8 +102,7 @@ pub(crate) enum Outcome {
 struct Root {
     /// The path.
     path: Arc<str>,
-    /// Whether the operator was told of its present trouble.
-    reported: bool,
+    fault: Option<Fault>,
 }
 
 /// One file.
@@ -111,8 +124,7 @@ struct Entry {
     loaded: Option<Seen>,
     /// Whether the content in effect is to be read anew.
     forgotten: bool,
-    /// Whether the operator was told of its present trouble.
-    reported: bool,
+    fault: Option<Fault>,
 }
 
 // === impl Files ===
@@ -122,7 +134,7 @@ impl Files {
     pub(crate) fn new(paths: &[String]) -> Self {
         let roots = paths.iter().map(|path| Root {
             path: path.as_str().into(),
-            reported: false,
+            fault: None,
         });
         Self {
             roots: roots.collect(),
@@ -135,7 +147,7 @@ impl Files {
     pub(crate) fn add(&mut self, path: &str) {
         self.roots.push(Root {
             path: path.into(),
-            reported: false,
+            fault: None,
         });
     }
 
@@ -153,11 +165,11 @@ impl Files {
                     complete,
                     truncated,
                 } => {
-                    if truncated {
-                        self.report(index, Notice::TooMany, &mut plan);
-                    } else if let Some(root) = self.roots.get_mut(index) {
-                        root.reported = false;
-                    }
+                    let fault = match truncated {
+                        true => Some(Fault::TooMany),
+                        false => found.is_empty().then_some(Fault::Empty),
+                    };
+                    self.set_fault(index, fault);
                     if let Some(lossless) = lossless.get_mut(index) {
                         *lossless = complete;
                     }
@@ -170,11 +182,8 @@ impl Files {
                         }
                     }
                 }
-                Listing::Missing => self.report(index, Notice::Missing, &mut plan),
-                Listing::Unreadable(error) => {
-                    let notice = |path| Notice::Unreadable(path, error.to_string());
-                    self.report(index, notice, &mut plan);
-                }
+                Listing::Missing => self.set_fault(index, Some(Fault::Missing)),
+                Listing::Unreadable(error) => self.set_fault(index, Some(Fault::from(error))),
             }
         }
         let may_exist = |root: usize, path: &str| {
@@ -188,34 +197,45 @@ impl Files {
 
     /// Whether a path is missing, or a file cannot be read or has yet to be.
     pub(crate) fn has_trouble(&self) -> bool {
-        let is_unread = |it: &Entry| it.reported || it.loaded.is_none() || it.forgotten;
-        self.roots.iter().any(|it| it.reported) || self.entries.values().any(is_unread)
+        let is_unread = |it: &Entry| it.fault.is_some() || it.loaded.is_none() || it.forgotten;
+        let is_faulty = |it: &Root| !matches!(it.fault, None | Some(Fault::Empty));
+        self.roots.iter().any(is_faulty) || self.entries.values().any(is_unread)
+    }
+
+    /// Returns the current faults: those of configured paths first, then those of files.
+    pub(crate) fn faults(&self) -> Vec<PathFault> {
+        let roots = self.roots.iter().enumerate().filter_map(|(index, root)| {
+            let mut entries = self.entries.values();
+            Some(PathFault {
+                fault: root.fault.clone()?,
+                path: Arc::clone(&root.path),
+                has_old_content: entries.any(|it| it.root == index && it.loaded.is_some()),
+            })
+        });
+        let files = self.entries.iter().filter_map(|(path, entry)| {
+            Some(PathFault {
+                fault: entry.fault.clone()?,
+                path: Arc::clone(path),
+                has_old_content: entry.loaded.is_some(),
+            })
+        });
+        roots.chain(files).collect()
     }
 
     /// Takes what an order came to.
-    pub(crate) fn complete(
-        &mut self,
-        order: &ReadOrder,
-        outcome: Outcome,
-        now: Instant,
-    ) -> Option<Notice> {
-        let entry = self.entries.get_mut(&order.path)?;
+    pub(crate) fn complete(&mut self, order: &ReadOrder, outcome: Outcome, now: Instant) {
+        let Some(entry) = self.entries.get_mut(&order.path) else {
+            return;
+        };
         match outcome {
-            Outcome::Unsettled => {
-                entry.due = Some(now + RETRY_AFTER);
-                None
-            }
+            Outcome::Unsettled => entry.due = Some(now + RETRY_AFTER),
             Outcome::Read(seen) => {
                 entry.due = seen.recent.then(|| now + VERIFY_AFTER);
                 entry.loaded = Some(seen);
                 entry.forgotten = false;
-                entry.reported = false;
-                None
+                entry.fault = None;
             }
-            Outcome::Failed(cause) => {
-                let first = !std::mem::replace(&mut entry.reported, true);
-                first.then(|| Notice::Unreadable(Arc::clone(&order.path), cause))
-            }
+            Outcome::Failed(fault) => entry.fault = Some(fault),
         }
     }
 
@@ -267,7 +287,7 @@ impl Files {
         &mut self,
         root: usize,
         path: Arc<str>,
-        stamp: std::io::Result<Stamp>,
+        stamp: io::Result<Stamp>,
         now: Instant,
         plan: &mut Plan,
     ) {
@@ -284,20 +304,14 @@ impl Files {
             Err(error) => {
                 entry.due = None;
                 entry.emptied = None;
-                if !std::mem::replace(&mut entry.reported, true) {
-                    let notice = Notice::Unreadable(path, error.to_string());
-                    plan.notices.push(notice);
-                }
+                entry.fault = Some(Fault::from(error));
             }
         }
     }
 
-    /// Tells of a configured path's trouble, once.
-    fn report(&mut self, index: usize, notice: impl FnOnce(Arc<str>) -> Notice, plan: &mut Plan) {
-        if let Some(root) = self.roots.get_mut(index)
-            && !std::mem::replace(&mut root.reported, true)
-        {
-            plan.notices.push(notice(Arc::clone(&root.path)));
+    fn set_fault(&mut self, index: usize, fault: Option<Fault>) {
+        if let Some(root) = self.roots.get_mut(index) {
+            root.fault = fault;
         }
     }
 
@@ -316,6 +330,7 @@ impl Files {
             }
             entry.due = None;
             entry.emptied = None;
+            entry.fault = None;
             if may_exist(entry.root, path) {
                 entry.gone = None;
                 return true;
@@ -329,6 +344,14 @@ impl Files {
             }
             false
         });
+    }
+}
+
+// === impl Fault ===
+
+impl From<io::Error> for Fault {
+    fn from(error: io::Error) -> Self {
+        Self::Unreadable(error.kind(), error.to_string())
     }
 }
 
@@ -351,7 +374,8 @@ impl Entry {
             self.emptied = None;
         }
         let due = self.due.is_some_and(|due| due <= now);
-        let differs = self.loaded.is_none_or(|seen| seen.stamp != stamp);
+        // Only a successful read ends a fault, and a change of permissions keeps the stamp.
+        let differs = self.fault.is_some() || self.loaded.is_none_or(|seen| seen.stamp != stamp);
         // A file that is waited for is left alone until then, unless it
         // changes meanwhile.
         let waited_for = self.due.is_some() && !due && known == Some(stamp);

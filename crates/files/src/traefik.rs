@@ -11,6 +11,7 @@ mod env_file;
 mod environment;
 mod ledger;
 mod metrics;
+mod report;
 mod router;
 mod routers;
 mod task;

@@ -116,6 +116,23 @@ impl Watcher {
         let told = std::mem::replace(&mut self.reported, outcome.is_err());
         if told { Ok(()) } else { outcome }
     }
+
+    /// Returns whether the last attempt to subscribe failed, wholly or in part.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.reported
+    }
+}
+
+// === impl WatchError ===
+
+impl WatchError {
+    /// Returns whether a limit of inotify is the cause. The text of the error names the limit.
+    pub(crate) fn is_limit(&self) -> bool {
+        match self {
+            Self::Unavailable(cause) | Self::Partial { cause, .. } => !remedy(cause).is_empty(),
+            Self::Ended => false,
+        }
+    }
 }
 
 /// Subscribes to the changes of places. Blocks for a moment.

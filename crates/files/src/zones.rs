@@ -7,6 +7,7 @@
 mod config;
 mod examine;
 mod read;
+mod report;
 mod task;
 mod version;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_problems::Reporter;
 use portolan_table::Batch;
 use portolan_table::Change;
 use portolan_table::Source;
@@ -11,7 +12,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 use tracing::info;
-use tracing::warn;
 
 use crate::follow::Follower;
 use crate::follow::Look;
@@ -27,10 +27,13 @@ use crate::hosts::parse::Options;
 use crate::hosts::parse::Parsed;
 use crate::hosts::parse::parse_file;
 use crate::hosts::parse::parse_lines;
+use crate::hosts::report;
 use crate::outlet::Handle;
 use crate::outlet::Outlet;
 use crate::paths::Directories;
+use crate::paths::NULL_DEVICE;
 use crate::paths::Selection;
+use crate::problems;
 
 /// Keeps the rows of one `hosts` directive true to its files.
 #[derive(Debug)]
@@ -47,6 +50,7 @@ pub struct HostsTask {
     metrics: Families,
     /// Where the rows go.
     outlet: Outlet,
+    reporter: Reporter,
 }
 
 // === impl HostsTask ===
@@ -76,17 +80,24 @@ impl HostsTask {
             config: Arc::new(config),
             metrics,
             outlet,
+            reporter: Reporter::new(),
         };
-        spawn(task.run(), tracker, cancel);
+        let (target, ready) = (task.follower.target(), handle.ready.clone());
+        spawn(
+            problems::supervise(target, ready, task.run()),
+            tracker,
+            cancel,
+        );
         handle
     }
 
     /// Runs until something stops it.
-    async fn run(mut self) {
+    async fn run(mut self) -> Stopped {
+        let target = self.follower.target();
         loop {
-            if let Err(error) = self.round().await {
-                warn!(plugin = PLUGIN, %error, "hosts files are no longer followed");
-                return;
+            let round = problems::while_loading(&target, problems::SLOW_RELOAD, self.round());
+            if let Err(error) = round.await {
+                return error;
             }
             self.follower.rest().await;
         }
@@ -99,6 +110,7 @@ impl HostsTask {
             .follower
             .look(move |_, text| parse_file(text, &options))
             .await?;
+        self.follower.report(|_| true);
         let changes = self.take(look);
         self.publish(changes).await?;
         self.follower.watch().await;
@@ -119,6 +131,8 @@ impl HostsTask {
         for path in look.withdrawn {
             info!(plugin = PLUGIN, hostsfile = %path, "hosts file is gone, entries withdrawn");
             self.gauges.remove(&path);
+            self.reporter.clear(problems::BAD_HOSTS_LINES, &path);
+            self.reporter.clear(problems::DOUBTFUL_FILE, &path);
             changes.push(self.change(Source::HostsFile(path), Parsed::default()));
         }
         changes
@@ -170,15 +184,6 @@ impl HostsTask {
     /// Counts and logs what was parsed; `place` says where a line stands.
     fn report(&mut self, label: &Arc<str>, parsed: &Parsed, place: impl Fn(usize) -> String) {
         let metrics = &self.metrics;
-        if let Some(line) = parsed.own_line
-            && !self.gauges.contains_key(label)
-        {
-            warn!(
-                plugin = PLUGIN,
-                place = place(line),
-                "names point to an address that every host has for itself: clients that ask for them find themselves"
-            );
-        }
         self.gauges
             .entry(Arc::clone(label))
             .or_insert_with(|| metrics.file(Arc::clone(label)))
@@ -189,23 +194,29 @@ impl HostsTask {
         } else {
             info!(plugin = PLUGIN, hostsfile = %label, entries = parsed.rows.len(), "hosts file read");
         }
-        for line in &parsed.bad_lines {
-            warn!(plugin = PLUGIN, place = place(line.number), error = %line, "bad line left out");
-        }
-        let more = parsed.bad_count - parsed.bad_lines.len();
-        if more > 0 {
-            warn!(plugin = PLUGIN, hostsfile = %label, more, "further bad lines left out");
-        }
+        report::lines(
+            &self.reporter,
+            &self.follower.target(),
+            label,
+            parsed,
+            place,
+        );
     }
 }
 
 /// What a directive follows.
-pub(super) fn target(config: &Config) -> Target {
+pub(crate) fn target(config: &Config) -> Target {
     Target {
         plugin: PLUGIN,
         kind: "hosts file",
         missing: "File does not exist",
         paths: config.paths.clone(),
+        optional: &[
+            "/etc/hosts",
+            "/etc/hosts.d",
+            "/etc/hosts.d/hosts",
+            NULL_DEVICE,
+        ],
         selection: Selection {
             extensions: &[],
             excluded: &[],
@@ -213,6 +224,7 @@ pub(super) fn target(config: &Config) -> Target {
             directories: Directories::Files,
         },
         max_size: MAX_FILE_SIZE,
+        size_remedy: "Split it into smaller files, and name them or their directory in 'hosts'.",
         reload: config.reload,
         notify: config.notify,
         takes_parts: true,

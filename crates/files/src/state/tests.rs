@@ -115,16 +115,20 @@ fn a_member_that_comes_back_in_time_is_not_withdrawn() {
 }
 
 #[test]
-fn a_missing_path_keeps_its_files_for_ever_and_is_told_once() {
+fn a_missing_path_keeps_its_files_for_ever_and_is_a_fault() {
     let mut files = Model::loaded("hosts", 10);
-    let plan = files.see(1000, Listing::Missing);
-    assert_eq!(plan.notices, [Notice::Missing("root".into())]);
+    files.see(1000, Listing::Missing);
+    let missing = PathFault {
+        path: "root".into(),
+        fault: Fault::Missing,
+        has_old_content: true,
+    };
+    assert_eq!(files.state.faults(), [missing]);
     let plan = files.see(900_000, Listing::Missing);
-    assert!(plan.notices.is_empty());
     assert!(plan.withdrawn.is_empty());
     assert_eq!(files.state.deadline(), None);
     files.look(901_000, &[("hosts", 10)]);
-    assert_eq!(files.see(902_000, Listing::Missing).notices.len(), 1);
+    assert_eq!(files.faults(), []);
 }
 
 #[test]
@@ -173,7 +177,7 @@ fn a_directory_that_cannot_be_listed_keeps_its_own_files_alone() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_told_once_and_kept() {
+fn a_file_that_cannot_be_read_is_kept_and_is_a_fault_until_it_is_read() {
     let mut files = Model::loaded("hosts", 10);
     let unreadable = || {
         vec![Found {
@@ -181,7 +185,7 @@ fn a_file_that_cannot_be_read_is_told_once_and_kept() {
             stamp: Err(io::Error::from(io::ErrorKind::PermissionDenied)),
         }]
     };
-    for (at, notices) in [(1000, 1), (9000, 0)] {
+    for at in [1000, 9000] {
         let plan = files.see(
             at,
             Listing::Files {
@@ -191,19 +195,31 @@ fn a_file_that_cannot_be_read_is_told_once_and_kept() {
                 truncated: false,
             },
         );
-        assert_eq!(plan.notices.len(), notices);
+        assert!(matches!(files.faults()[..], [Fault::Unreadable(..)]));
         assert!(plan.withdrawn.is_empty());
     }
-    let order = files.look(10_000, &[("hosts", 11)]).reads.remove(0);
+    // The stamp is that of the content in effect.
+    let order = files.look(10_000, &[("hosts", 10)]).reads.remove(0);
     let now = files.at(10_000);
-    let failed = || Outcome::Failed("denied".to_owned());
-    assert_eq!(
-        files.state.complete(&order, failed(), now),
-        None,
-        "the trouble goes on"
-    );
-    files.load(10_000, "hosts", 11);
-    assert!(files.state.complete(&order, failed(), now).is_some());
+    files
+        .state
+        .complete(&order, Outcome::Failed(Fault::TooLarge), now);
+    assert_eq!(files.faults(), [Fault::TooLarge]);
+    files.load(10_000, "hosts", 10);
+    assert_eq!(files.faults(), []);
+}
+
+#[test]
+fn the_fault_of_a_file_ends_when_the_file_is_removed() {
+    let mut files = Model::loaded("hosts", 10);
+    let order = files.look(1000, &[("hosts", 11)]).reads.remove(0);
+    let now = files.at(1000);
+    files
+        .state
+        .complete(&order, Outcome::Failed(Fault::TooLarge), now);
+    files.look(2000, &[]);
+    assert_eq!(files.faults(), [Fault::Empty]);
+    assert!(!files.state.has_trouble());
 }
 
 #[test]
@@ -234,7 +250,7 @@ fn a_file_that_two_paths_list_is_read_once() {
 }
 
 #[test]
-fn more_files_than_are_read_are_told_of_once() {
+fn more_files_than_are_read_are_a_fault() {
     let mut model = Model::loaded("d/a", 10);
     let listing = |truncated: bool| Listing::Files {
         found: vec![found("d/a", 10)],
@@ -242,14 +258,10 @@ fn more_files_than_are_read_are_told_of_once() {
         complete: !truncated,
         truncated,
     };
-    for (at, truncated, notices) in [
-        (1000, true, 1),
-        (2000, true, 0),
-        (3000, false, 0),
-        (4000, true, 1),
-    ] {
-        let plan = model.see(at, listing(truncated));
-        assert_eq!(plan.notices.len(), notices, "{at}");
+    for (at, truncated) in [(1000, true), (2000, true), (3000, false), (4000, true)] {
+        model.see(at, listing(truncated));
+        let expected = truncated.then_some(Fault::TooMany);
+        assert_eq!(model.faults(), expected.as_slice(), "{at}");
     }
 }
 
@@ -317,8 +329,11 @@ impl Model {
             settled: true,
             may_be_empty: true,
         };
-        let notice = self.state.complete(&order, Outcome::Read(seen(size)), now);
-        assert_eq!(notice, None);
+        self.state.complete(&order, Outcome::Read(seen(size)), now);
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        self.state.faults().into_iter().map(|it| it.fault).collect()
     }
 
     fn unsettled(&mut self, at: u64, order: &ReadOrder) {

@@ -4,15 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_problems::Problem;
+use portolan_problems::Reporter;
 use tracing::info;
 use tracing::warn;
 
 use super::config::Variables;
 use super::env_file;
 use super::env_file::EnvFile;
+use super::task::PLUGIN;
 use crate::follow::Follower;
 use crate::follow::Stopped;
 use crate::follow::Target;
+use crate::problems::BAD_ENV_LINES;
 
 /// Follows the files of variables.
 #[derive(Debug)]
@@ -25,6 +29,7 @@ pub(crate) struct Environment {
     own: Arc<Variables>,
     /// All variables.
     merged: Arc<Variables>,
+    reporter: Reporter,
 }
 
 // === impl Environment ===
@@ -37,6 +42,7 @@ impl Environment {
             files: BTreeMap::new(),
             own: Arc::clone(own),
             merged: Arc::clone(own),
+            reporter: Reporter::new(),
         }
     }
 
@@ -56,21 +62,19 @@ impl Environment {
             return Ok(false);
         };
         let look = follower.look(|_, text| env_file::parse(text)).await?;
+        follower.report(|_| true);
         let mut changed = false;
         for load in look.loads {
             let Some(file) = load.parsed else {
                 continue;
             };
-            let plugin = follower.plugin();
-            info!(plugin, file = %load.path, variables = file.len(), "variables read");
-            if let Some(line) = file.bad_lines.first() {
-                let lines = file.bad_lines.len();
-                warn!(plugin, file = %load.path, lines, "lines without a variable left out, the first is line {line}");
-            }
+            info!(plugin = PLUGIN, file = %load.path, variables = file.len(), "variables read");
+            report_bad_lines(&self.reporter, &load.path, &file);
             self.files.insert(load.path, file);
             changed = true;
         }
         for path in look.withdrawn {
+            self.reporter.clear(BAD_ENV_LINES, &path);
             changed |= self.files.remove(&path).is_some();
         }
         if changed {
@@ -101,4 +105,24 @@ impl Environment {
             None => std::future::pending().await,
         }
     }
+}
+
+/// Raises or clears the problem of a file's invalid lines. They are not quoted, because they may
+/// contain secrets.
+fn report_bad_lines(reporter: &Reporter, path: &str, file: &EnvFile) {
+    let Some(line) = file.bad_lines.first() else {
+        reporter.clear(BAD_ENV_LINES, path);
+        return;
+    };
+    let lines = file.bad_lines.len();
+    let problem = Problem::new(BAD_ENV_LINES, path, format!("{path}:{line} is ignored."))
+        .with_detail(format!(
+            "It does not set a variable. Such lines in the file: {lines}."
+        ))
+        .with_remedy("Write the line as NAME=VALUE, or start it with '#'.")
+        .with_plugin(PLUGIN);
+    reporter.raise_with(problem, |problem| {
+        let (problem, hint) = (problem.kind.code, &*problem.remedy);
+        warn!(plugin = PLUGIN, file = %path, lines, problem, hint, "lines without a variable left out, the first is line {line}");
+    });
 }

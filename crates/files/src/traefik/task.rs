@@ -4,8 +4,6 @@
 //! There are two things to follow, the directory and the files of variables. A
 //! change of the variables makes every file be read anew.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -19,7 +17,6 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
-use tracing::warn;
 
 use super::Config;
 use super::EXCLUDED;
@@ -27,10 +24,10 @@ use super::EXTENSIONS;
 use super::Families;
 use super::MAX_FILE_SIZE;
 use super::MAX_FILES;
-use super::MAX_NAMES;
 use super::environment::Environment;
 use super::ledger::Ledger;
 use super::metrics::Share;
+use super::report::Report;
 use super::routers;
 use super::routers::FileError;
 use super::routers::Parsed;
@@ -43,6 +40,7 @@ use crate::outlet::Handle;
 use crate::outlet::Outlet;
 use crate::paths::Directories;
 use crate::paths::Selection;
+use crate::problems;
 
 /// Keeps the rows of one `traefik-externals` directive true to its files.
 #[derive(Debug)]
@@ -57,27 +55,14 @@ pub struct TraefikTask {
     host_ips: Vec<IpAddr>,
     /// The names in effect.
     ledger: Ledger,
-    /// What the operator was told of each file.
-    told: BTreeMap<Arc<str>, Told>,
+    /// The problems of the content of the files.
+    report: Report,
     /// The part in the gauges.
     share: Share,
     /// Where the figures go.
     metrics: Families,
     /// Where the rows go.
     outlet: Outlet,
-}
-
-/// What the operator was told of a file: each thing is told once.
-#[derive(Debug, Default)]
-struct Told {
-    /// That patterns are not published.
-    pattern: bool,
-    /// Which variables are missing.
-    missing: BTreeSet<String>,
-    /// Which routers are left out for each variable and function.
-    lacking: BTreeMap<String, Vec<String>>,
-    /// Which functions are not known.
-    unknown: BTreeSet<String>,
 }
 
 // === impl TraefikTask ===
@@ -106,22 +91,28 @@ impl TraefikTask {
             follower: Follower::new(directory(&config)),
             environment: Environment::new(env_files(&config), &config.variables),
             ledger: Ledger::default(),
-            told: BTreeMap::new(),
+            report: Report::default(),
             share: metrics.share(),
             config,
             metrics,
             outlet,
         };
-        spawn(task.run(), tracker, cancel);
+        let (target, ready) = (task.follower.target(), handle.ready.clone());
+        spawn(
+            problems::supervise(target, ready, task.run()),
+            tracker,
+            cancel,
+        );
         handle
     }
 
     /// Runs until something stops it.
-    async fn run(mut self) {
+    async fn run(mut self) -> Stopped {
+        let target = self.follower.target();
         loop {
-            if let Err(error) = self.round().await {
-                warn!(plugin = PLUGIN, %error, "Traefik's files are no longer followed");
-                return;
+            let round = problems::while_loading(&target, problems::SLOW_RELOAD, self.round());
+            if let Err(error) = round.await {
+                return error;
             }
             tokio::select! {
                 () = self.follower.rest() => {}
@@ -130,8 +121,8 @@ impl TraefikTask {
                     self.host_ips.clone_from(&self.config.host_ips.borrow());
                     let all = self.ledger.files();
                     let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
-                    if self.outlet.publish(changes.collect(), self.has_all()).await.is_err() {
-                        return;
+                    if let Err(error) = self.outlet.publish(changes.collect(), self.has_all()).await {
+                        return error;
                     }
                 }
             }
@@ -148,6 +139,7 @@ impl TraefikTask {
             .follower
             .look(move |path, text| routers::parse(path, text, &variables))
             .await?;
+        self.follower.report(|_| true);
         let changes = self.take(look);
         self.share
             .set(self.ledger.name_count(), self.ledger.bad_count());
@@ -191,19 +183,18 @@ impl TraefikTask {
                 }
                 Some(Err(error)) => {
                     self.metrics.parse_errors.inc();
-                    warn!(
-                        plugin = PLUGIN,
-                        file = %load.path,
-                        %error,
-                        "Traefik file cannot be read, what was read before stays in effect"
-                    );
+                    let has_names = self
+                        .ledger
+                        .files()
+                        .any(|(path, names)| *path == load.path && !names.is_empty());
+                    self.report.broken(&load.path, &error, has_names);
                 }
                 None => {}
             }
         }
         for path in look.withdrawn {
             is_reload = true;
-            self.told.remove(&path);
+            self.report.removed(&path);
             self.outlet.set_broken(&path, false);
             if self.ledger.remove(&path) {
                 info!(plugin = PLUGIN, file = %path, "Traefik file is gone, names withdrawn");
@@ -216,79 +207,14 @@ impl TraefikTask {
 
     /// Takes what a file says; the change that follows, if any.
     fn file(&mut self, path: Arc<str>, parsed: Parsed) -> Option<Change> {
-        self.report(&path, &parsed);
+        self.report.parsed(&path, &parsed);
         let update = self
             .ledger
             .set(Arc::clone(&path), parsed.names, parsed.bad_count);
-        if update.left_out > 0 {
-            warn!(
-                plugin = PLUGIN,
-                file = %path,
-                names = update.left_out,
-                "names left out: there are more than {MAX_NAMES}"
-            );
-        }
+        self.report.excess_names(&path, update.left_out);
         let names = update.names?;
         info!(plugin = PLUGIN, file = %path, names = names.len(), "Traefik file read");
         Some(self.change(path, &names))
-    }
-
-    /// Tells the operator what a file has that cannot be used.
-    fn report(&mut self, path: &Arc<str>, parsed: &Parsed) {
-        let told = self.told.entry(Arc::clone(path)).or_default();
-        if parsed.has_pattern && !std::mem::replace(&mut told.pattern, true) {
-            warn!(
-                plugin = PLUGIN,
-                file = %path,
-                "HostRegexp stands for names that nobody can list: they are not published"
-            );
-        }
-        let before = std::mem::replace(&mut told.lacking, parsed.lacking.clone());
-        let has_others = |cause: &str| before.get(cause) != parsed.lacking.get(cause);
-        let named = |cause: &str| parsed.lacking.get(cause).map(|it| it.join(", "));
-        for (variable, routers) in &parsed.missing {
-            if !told.missing.contains(variable) || has_others(variable) {
-                let hint = variable.contains(':').then_some(HINT);
-                warn!(
-                    plugin = PLUGIN,
-                    file = %path,
-                    ?variable,
-                    routers,
-                    router = named(variable).map(tracing::field::debug),
-                    hint,
-                    "environment variable is not set or empty, routers left out"
-                );
-            }
-        }
-        told.missing = parsed.missing.keys().cloned().collect();
-        for (function, routers) in &parsed.unknown {
-            if !told.unknown.contains(function) || has_others(function) {
-                warn!(
-                    plugin = PLUGIN,
-                    file = %path,
-                    ?function,
-                    routers,
-                    router = named(function).map(tracing::field::debug),
-                    "template function is not known here or has other arguments, what depends on it is left out"
-                );
-            }
-        }
-        told.unknown = parsed.unknown.keys().cloned().collect();
-        for bad in &parsed.bad_routers {
-            warn!(
-                plugin = PLUGIN,
-                file = %path,
-                router = ?bad.router,
-                error = %bad.error,
-                "rule left out, wholly or in part"
-            );
-        }
-        let told_above = parsed.missing.values().chain(parsed.unknown.values());
-        let known = parsed.bad_routers.len() + told_above.sum::<usize>();
-        let more = parsed.bad_count.saturating_sub(known);
-        if more > 0 {
-            warn!(plugin = PLUGIN, file = %path, more, "further rules left out");
-        }
     }
 
     /// A change to a file's names.
@@ -327,6 +253,7 @@ fn directory(config: &Config) -> Target {
         kind: "Traefik file",
         missing: "directory does not exist yet",
         paths: vec![config.directory.clone()],
+        optional: &["/etc/traefik/external-enabled"],
         selection: Selection {
             extensions: &EXTENSIONS,
             excluded: &EXCLUDED,
@@ -334,6 +261,7 @@ fn directory(config: &Config) -> Target {
             directories: Directories::Tree,
         },
         max_size: MAX_FILE_SIZE,
+        size_remedy: "Split it into smaller files.",
         reload: Some(config.reload),
         notify: true,
         takes_parts: true,
@@ -357,11 +285,7 @@ fn env_files(config: &Config) -> Target {
 }
 
 /// Name of the directive in logs.
-const PLUGIN: &str = "traefik-externals";
-
-/// What to do about a variable whose name holds a default, as compose files
-/// have it: to Go it is all name.
-const HINT: &str = r#"templates have defaults apart: {{ env "NAME" | default "value" }}"#;
+pub(super) const PLUGIN: &str = "traefik-externals";
 
 #[cfg(test)]
 mod tests;

@@ -48,6 +48,7 @@ impl Config {
             kind: "zone file",
             missing: "Zone file does not exist",
             paths: vec![self.path.clone()],
+            optional: &[],
             selection: Selection {
                 extensions: &[],
                 excluded: &[],
@@ -58,6 +59,7 @@ impl Config {
                 },
             },
             max_size: MAX_OCTETS as u64,
+            size_remedy: "Split the zone into several zones.",
             reload: self.reload,
             notify: true,
             takes_parts: false,

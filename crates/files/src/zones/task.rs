@@ -20,10 +20,14 @@ use crate::follow::Follower;
 use crate::follow::Stopped;
 use crate::follow::blocking;
 use crate::follow::spawn;
+use crate::problems;
+use crate::state::PathFault;
 use crate::zones::Config;
 use crate::zones::Naming;
 use crate::zones::read::Reading;
 use crate::zones::read::read;
+use crate::zones::report::Duplicate;
+use crate::zones::report::Report;
 use crate::zones::version::Change;
 use crate::zones::version::Version;
 
@@ -36,8 +40,8 @@ pub struct ZoneTask {
     follower: Follower,
     /// What is known of each zone, by its apex.
     zones: BTreeMap<Name, Followed>,
-    /// Files that were told to be in vain.
-    vain: BTreeSet<Arc<str>>,
+    /// The problems of the zones.
+    report: Report,
     /// Where the zones go.
     outlet: watch::Sender<Zones>,
 }
@@ -51,7 +55,7 @@ struct Followed {
     files: BTreeSet<Arc<str>>,
     /// What is served, if its file could ever be read.
     served: Option<Served>,
-    /// What the operator was told last.
+    /// The error that its files have now.
     told: Option<Mistake>,
 }
 
@@ -81,16 +85,19 @@ impl ZoneTask {
         tracker: &TaskTracker,
         cancel: CancellationToken,
     ) -> Result<watch::Receiver<Zones>, Mistake> {
+        let follower = Follower::new(config.target());
+        let target = follower.target();
         let mut task = Self {
-            follower: Follower::new(config.target()),
+            follower,
             zones: BTreeMap::new(),
-            vain: BTreeSet::new(),
+            report: Report::new(Arc::clone(&target)),
             outlet: watch::Sender::default(),
             config,
         };
         let zones = task.outlet.subscribe();
-        if let Err(error) = task.round().await {
-            task.leave(&error);
+        let round = problems::while_loading(&target, problems::SLOW_FIRST_LOAD, task.round());
+        if let Err(error) = round.await {
+            spawn(problems::report_stopped(target, error), tracker, cancel);
             return Ok(zones);
         }
         if let Naming::Fixed(_) = task.config.naming
@@ -105,18 +112,15 @@ impl ZoneTask {
 
     /// Runs until something stops it.
     async fn run(mut self) {
+        let target = self.follower.target();
         loop {
             self.follower.watch().await;
             self.follower.rest().await;
-            if let Err(error) = self.round().await {
-                return self.leave(&error);
+            let round = problems::while_loading(&target, problems::SLOW_RELOAD, self.round());
+            if let Err(error) = round.await {
+                return problems::report_stopped(target, error).await;
             }
         }
-    }
-
-    /// Says that it ends.
-    fn leave(&self, error: &Stopped) {
-        warn!(plugin = self.config.plugin, %error, "zone files are no longer followed");
     }
 
     /// Looks at the files, and publishes what has changed.
@@ -131,6 +135,7 @@ impl ZoneTask {
             let stays = files.contains_key(apex);
             if !stays {
                 info!(plugin = self.config.plugin, zone = %apex, file = %zone.file, "zone is gone with its file");
+                self.report.removed(apex);
             }
             stays
         });
@@ -155,30 +160,70 @@ impl ZoneTask {
                 self.take(apex, file, reading);
             }
         }
+        self.report_paths();
         if has_changed {
             self.publish();
         }
         Ok(())
     }
 
+    /// Reports the faults of the paths that zones depend on. A directory may contain other
+    /// files, and a file that is no longer included is still followed.
+    fn report_paths(&self) {
+        let faults = self.follower.faults();
+        let path = &*self.config.path;
+        let mut is_reported = false;
+        match &self.config.naming {
+            Naming::Fixed(apexes) => {
+                if let Some(fault) = faults.iter().find(|it| *it.path == *path) {
+                    for apex in apexes.iter().filter(|it| !self.zones.contains_key(*it)) {
+                        self.report.unread(apex, fault);
+                        is_reported = true;
+                    }
+                }
+            }
+            Naming::ByFile(_) => {
+                let has_no_zones =
+                    self.zones.is_empty() && !faults.iter().any(|it| self.depends_on(it));
+                let files = has_no_zones.then(|| self.follower.in_order());
+                let example = files.as_ref().and_then(|files| files.first());
+                self.report.no_zones(path, example.map(|file| &**file));
+            }
+        }
+        self.follower
+            .report(|fault| !is_reported && self.depends_on(fault));
+    }
+
+    fn depends_on(&self, fault: &PathFault) -> bool {
+        let path = &fault.path;
+        // The error of a broken zone already names an included file that cannot be read.
+        let includes = |zone: &Followed| zone.told.is_none() && zone.files.contains(path);
+        **path == *self.config.path
+            || !self.config.zones_of(path).is_empty()
+            || self.zones.values().any(includes)
+            // A subdirectory may contain zone files, but that of fsck never does.
+            || self.follower.is_directory(path) && !path.ends_with("/lost+found")
+    }
+
     /// The file of each zone: of several the first by name.
-    fn files(&mut self) -> BTreeMap<Name, Arc<str>> {
-        let mut files = BTreeMap::new();
+    fn files(&self) -> BTreeMap<Name, Arc<str>> {
+        let (mut files, mut duplicates) = (BTreeMap::new(), Vec::new());
         for file in self.follower.in_order() {
             for apex in self.config.zones_of(&file) {
                 let first = files
                     .entry(apex.clone())
                     .or_insert_with(|| Arc::clone(&file));
-                if *first != file && self.vain.insert(Arc::clone(&file)) {
-                    warn!(
-                        plugin = self.config.plugin,
-                        zone = %apex,
-                        file = %file,
-                        "another file has this zone, the first by name is served: {first}"
-                    );
+                if *first != file {
+                    let (ignored, served) = (Arc::clone(&file), Arc::clone(first));
+                    duplicates.push(Duplicate {
+                        apex,
+                        ignored,
+                        served,
+                    });
                 }
             }
         }
+        self.report.duplicates(&duplicates);
         files
     }
 
@@ -200,19 +245,14 @@ impl ZoneTask {
             Ok((loaded, digest)) => {
                 zone.files = files.into_iter().collect();
                 zone.told = None;
+                self.report.loaded(&apex, &loaded.warnings);
                 zone.serve(plugin, &apex, loaded, digest);
             }
             Err(mistake) => {
                 // What it was made of may change back.
                 zone.files.extend(files);
-                if zone.told.as_ref() != Some(&mistake) {
-                    let kept = match zone.served {
-                        Some(_) => "zone not loaded, keeping the last",
-                        None => "zone not loaded, its names are answered SERVFAIL",
-                    };
-                    warn!(plugin, zone = %apex, error = %mistake, "{kept}");
-                    zone.told = Some(mistake);
-                }
+                self.report.broken(&apex, &mistake, zone.served.is_some());
+                zone.told = Some(mistake);
             }
         }
     }

@@ -1,0 +1,239 @@
+//! Reports the files, routers and names of a `traefik-externals` directive that are not served.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portolan_problems::{Problem, Reporter};
+use tracing::warn;
+
+use super::MAX_NAMES;
+use super::routers::{FileError, Parsed};
+use super::task::PLUGIN;
+use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
+
+/// The problems of the content of all files.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    reporter: Reporter,
+    logged: BTreeMap<Arc<str>, Logged>,
+}
+
+/// What has been logged about a file. One problem covers all its routers, but the log has a line
+/// for each cause.
+#[derive(Debug, Default)]
+struct Logged {
+    /// The variables that are missing.
+    missing: BTreeSet<String>,
+    /// The routers that are ignored for each variable and function.
+    lacking: BTreeMap<String, Vec<String>>,
+    /// The functions that are unknown.
+    unknown: BTreeSet<String>,
+    has_pattern: bool,
+}
+
+// === impl Report ===
+
+impl Report {
+    /// Reports a file that cannot be parsed.
+    pub(super) fn broken(&self, path: &str, error: &FileError, has_old_names: bool) {
+        self.reporter.clear(BAD_TRAEFIK_ROUTERS, path);
+        let problem = Problem::new(BAD_TRAEFIK_FILE, path, format!("{path} cannot be parsed."))
+            .with_detail(match has_old_names {
+                true => "The names that were read from it earlier are still served.",
+                false => "Its names are not served.",
+            })
+            .with_remedy(format!("Correct the file: {error}."))
+            .with_plugin(PLUGIN);
+        self.reporter.raise_with(problem, |problem| {
+            warn!(
+                plugin = PLUGIN,
+                file = %path,
+                %error,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "Traefik file cannot be read, what was read before stays in effect"
+            );
+        });
+    }
+
+    /// Reports the routers of a parsed file whose names are not served.
+    pub(super) fn parsed(&mut self, path: &Arc<str>, parsed: &Parsed) {
+        self.reporter.clear(BAD_TRAEFIK_FILE, path);
+        self.logged
+            .entry(Arc::clone(path))
+            .or_default()
+            .log(path, parsed);
+        for (kind, problem) in [
+            (BAD_TRAEFIK_ROUTERS, bad_routers(path, parsed)),
+            (DOUBTFUL_FILE, unknown_names(path, parsed)),
+        ] {
+            match problem {
+                Some(problem) => self
+                    .reporter
+                    .raise_with(problem.with_plugin(PLUGIN), |_| {}),
+                None => drop(self.reporter.clear(kind, path)),
+            }
+        }
+    }
+
+    /// Reports how many names of a file exceed the limit of the directive.
+    pub(super) fn excess_names(&self, path: &str, names: usize) {
+        if names == 0 {
+            self.reporter.clear(FILE_TOO_LARGE, path);
+            return;
+        }
+        let title = format!("Some names of {path} exceed the limit of {MAX_NAMES} names.");
+        let problem = Problem::new(FILE_TOO_LARGE, path, title)
+            .with_detail(format!("{names} of its names are not served."))
+            .with_remedy("Remove routers from the directory, and then restart the server.")
+            .with_plugin(PLUGIN);
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(plugin = PLUGIN, file = %path, names, problem, hint, "names left out: there are more than {MAX_NAMES}");
+        });
+    }
+
+    /// Clears all problems of a file that has been removed.
+    pub(super) fn removed(&mut self, path: &str) {
+        self.logged.remove(path);
+        for kind in [
+            BAD_TRAEFIK_FILE,
+            BAD_TRAEFIK_ROUTERS,
+            DOUBTFUL_FILE,
+            FILE_TOO_LARGE,
+        ] {
+            self.reporter.clear(kind, path);
+        }
+    }
+}
+
+// === impl Logged ===
+
+impl Logged {
+    fn log(&mut self, path: &str, parsed: &Parsed) {
+        if parsed.has_pattern && !std::mem::replace(&mut self.has_pattern, true) {
+            warn!(
+                plugin = PLUGIN,
+                file = %path,
+                problem = DOUBTFUL_FILE.code,
+                "HostRegexp stands for names that nobody can list: they are not published"
+            );
+        }
+        let before = std::mem::replace(&mut self.lacking, parsed.lacking.clone());
+        let has_others = |cause: &str| before.get(cause) != parsed.lacking.get(cause);
+        let named = |cause: &str| parsed.lacking.get(cause).map(|it| it.join(", "));
+        for (variable, routers) in &parsed.missing {
+            if !self.missing.contains(variable) || has_others(variable) {
+                let hint = variable.contains(':').then_some(HINT);
+                warn!(
+                    plugin = PLUGIN,
+                    file = %path,
+                    ?variable,
+                    routers,
+                    router = named(variable).map(tracing::field::debug),
+                    hint,
+                    problem = BAD_TRAEFIK_ROUTERS.code,
+                    "environment variable is not set or empty, routers left out"
+                );
+            }
+        }
+        self.missing = parsed.missing.keys().cloned().collect();
+        for (function, routers) in &parsed.unknown {
+            if !self.unknown.contains(function) || has_others(function) {
+                warn!(
+                    plugin = PLUGIN,
+                    file = %path,
+                    ?function,
+                    routers,
+                    router = named(function).map(tracing::field::debug),
+                    "template function is not known here or has other arguments, what depends on it is left out"
+                );
+            }
+        }
+        self.unknown = parsed.unknown.keys().cloned().collect();
+        for bad in &parsed.bad_routers {
+            warn!(
+                plugin = PLUGIN,
+                file = %path,
+                router = ?bad.router,
+                error = %bad.error,
+                problem = BAD_TRAEFIK_ROUTERS.code,
+                "rule left out, wholly or in part"
+            );
+        }
+        let told_above = parsed.missing.values().chain(parsed.unknown.values());
+        let known = parsed.bad_routers.len() + told_above.sum::<usize>();
+        let more = parsed.bad_count.saturating_sub(known);
+        if more > 0 {
+            warn!(plugin = PLUGIN, file = %path, more, "further rules left out");
+        }
+    }
+}
+
+/// Describes the first router of a file that is ignored, if there is one.
+fn bad_routers(path: &str, parsed: &Parsed) -> Option<Problem> {
+    let (router, cause, remedy) = match parsed.bad_routers.first() {
+        Some(bad) => (
+            &bad.router,
+            bad.error.to_string(),
+            "Correct the rule of the router.".to_owned(),
+        ),
+        None => {
+            let (gap, routers) = parsed.lacking.first_key_value()?;
+            let (cause, remedy) = match (parsed.missing.contains_key(gap), gap.contains(':')) {
+                (true, true) => ("variable is not set", format!("Correct the rule: {HINT}.")),
+                (true, false) => (
+                    "variable is not set or is empty",
+                    "Set the variable in the environment of this server or in an env_file."
+                        .to_owned(),
+                ),
+                (false, _) => (
+                    "template function is not supported with these arguments",
+                    "Write the rule without the function.".to_owned(),
+                ),
+            };
+            (routers.first()?, format!("{gap:?}: this {cause}"), remedy)
+        }
+    };
+    let others = match parsed.bad_count {
+        1 => String::new(),
+        count => format!(" This is one of {count} such errors in the file; the log lists more."),
+    };
+    let title = format!("The rule of router {router:?} in {path} is ignored, wholly or in part.");
+    let problem = Problem::new(BAD_TRAEFIK_ROUTERS, path, title);
+    Some(
+        problem
+            .with_detail(format!("The error is: {cause}.{others}"))
+            .with_remedy(remedy),
+    )
+}
+
+/// Describes what may keep a valid file from giving all the names that Traefik routes.
+fn unknown_names(path: &str, parsed: &Parsed) -> Option<Problem> {
+    let function = parsed.unknown.iter().find(|(_, routers)| **routers == 0);
+    let detail = match function {
+        Some((function, _)) => {
+            format!(
+                "The template function {function:?} is not supported, so the text that depends on it is ignored."
+            )
+        }
+        None if parsed.has_pattern => {
+            "The names that match HostRegexp cannot be listed.".to_owned()
+        }
+        None => return None,
+    };
+    let problem = Problem::new(
+        DOUBTFUL_FILE,
+        path,
+        format!("{path} may route names that are not served."),
+    );
+    Some(
+        problem
+            .with_detail(detail)
+            .with_remedy("If a name is missing, add it to a plain Host rule or to a hosts file."),
+    )
+}
+
+/// What to do about a variable whose name holds a default, as compose files
+/// have it: to Go it is all name.
+const HINT: &str = r#"templates have defaults apart: {{ env "NAME" | default "value" }}"#;

@@ -1,0 +1,201 @@
+//! Reports the zones of a `file` or `auto` directive that are not served as their files say.
+
+use std::sync::Arc;
+
+use portolan_problems::{MAX_PER_KIND, Problem, Reporter};
+use portolan_proto::Name;
+use portolan_zone::{Doubt, Mistake, Warning};
+use tracing::warn;
+
+use crate::follow::Target;
+use crate::problems::{
+    self, BAD_ZONE_FILE, BAD_ZONE_RECORDS, DOUBTFUL_FILE, DUPLICATE_ZONE_FILE, FILE_MISSING,
+    ZONE_MISSING,
+};
+use crate::state::PathFault;
+
+/// The problems of the zones of one directive.
+#[derive(Debug)]
+pub(super) struct Report {
+    reporter: Reporter,
+    target: Arc<Target>,
+}
+
+/// A file that is ignored because an earlier one has the same zone.
+#[derive(Debug)]
+pub(super) struct Duplicate {
+    pub(super) apex: Name,
+    pub(super) ignored: Arc<str>,
+    pub(super) served: Arc<str>,
+}
+
+// === impl Report ===
+
+impl Report {
+    pub(super) fn new(target: Arc<Target>) -> Self {
+        Self {
+            reporter: Reporter::new(),
+            target,
+        }
+    }
+
+    /// Reports a zone that is not served because its file has never been read.
+    pub(super) fn unread(&self, apex: &Name, fault: &PathFault) {
+        let cause = problems::cause(&self.target, fault);
+        let problem = self
+            .missing(apex)
+            .with_detail(format!("{cause} Queries for the zone get SERVFAIL."))
+            .with_remedy(problems::remedy(&self.target, fault));
+        let log = |problem: &Problem| problems::log_path(&self.target, fault, problem);
+        self.reporter.raise_with(problem, log);
+    }
+
+    /// Reports a zone whose files have an error.
+    pub(super) fn broken(&self, apex: &Name, mistake: &Mistake, is_served: bool) {
+        let (problem, message) = if is_served {
+            let zone = subject(apex);
+            let title = format!("The last change of the zone {zone} is not in effect.");
+            let problem = self.about(apex, Problem::new(BAD_ZONE_FILE, zone, title));
+            let detail = "Its file has an error. The previous content is still served.";
+            (
+                problem.with_detail(detail),
+                "zone not loaded, keeping the last",
+            )
+        } else {
+            let detail = "Its file has an error. Queries for the zone get SERVFAIL.";
+            (
+                self.missing(apex).with_detail(detail),
+                "zone not loaded, its names are answered SERVFAIL",
+            )
+        };
+        let remedy = problems::with_restart(&self.target, format!("Correct {mistake}."));
+        self.reporter.raise_with(problem.with_remedy(remedy), |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(plugin = self.target.plugin, zone = %apex, error = %mistake, problem, hint, "{message}");
+        });
+    }
+
+    /// Reports that a zone has been loaded, with these warnings.
+    pub(super) fn loaded(&self, apex: &Name, warnings: &[Warning]) {
+        let zone = subject(apex);
+        self.reporter.clear(ZONE_MISSING, &zone);
+        self.reporter.clear(BAD_ZONE_FILE, &zone);
+        let (doubts, losses): (Vec<_>, Vec<_>) =
+            warnings.iter().partition(|it| is_served_anyway(it));
+        for (kind, warnings, title) in [
+            (
+                BAD_ZONE_RECORDS,
+                losses,
+                format!("Some records of the zone {zone} are not served as intended."),
+            ),
+            (
+                DOUBTFUL_FILE,
+                doubts,
+                format!("The file of the zone {zone} has doubtful records."),
+            ),
+        ] {
+            let Some((first, others)) = warnings.split_first() else {
+                self.reporter.clear(kind, &zone);
+                continue;
+            };
+            let others = if others.is_empty() {
+                ""
+            } else {
+                " The log lists more."
+            };
+            let remedy = "Correct the zone file; portolan check lists all its warnings.";
+            let problem = Problem::new(kind, &*zone, title)
+                .with_detail(format!("{first}.{others}"))
+                .with_remedy(problems::with_restart(&self.target, remedy.to_owned()));
+            // Each warning is logged with the version of the zone that has it.
+            self.reporter.raise_with(self.about(apex, problem), |_| {});
+        }
+    }
+
+    /// Clears all problems of a zone that has been removed.
+    pub(super) fn removed(&self, apex: &Name) {
+        self.loaded(apex, &[]);
+    }
+
+    /// Makes these the only files that are reported as duplicates.
+    pub(super) fn duplicates(&self, duplicates: &[Duplicate]) {
+        let duplicates = duplicates.get(..MAX_PER_KIND).unwrap_or(duplicates);
+        let is_duplicate = |file: &str| duplicates.iter().any(|it| *it.ignored == *file);
+        self.reporter.retain(DUPLICATE_ZONE_FILE, is_duplicate);
+        for Duplicate {
+            apex,
+            ignored,
+            served,
+        } in duplicates
+        {
+            let problem = Problem::new(
+                DUPLICATE_ZONE_FILE,
+                &**ignored,
+                format!("{ignored} is ignored."),
+            )
+            .with_detail(format!(
+                "The zone {} is served from {served}.",
+                subject(apex)
+            ))
+            .with_remedy(problems::with_restart(
+                &self.target,
+                "Remove one of the two files.".to_owned(),
+            ));
+            self.reporter
+                .raise_with(self.about(apex, problem), |problem| {
+                    warn!(
+                        plugin = self.target.plugin,
+                        zone = %apex,
+                        file = %ignored,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "another file has this zone, the first by name is served: {served}"
+                    );
+                });
+        }
+    }
+
+    /// Reports a directory that has files, such as `example`, but no zone. `None` clears that.
+    pub(super) fn no_zones(&self, directory: &str, example: Option<&str>) {
+        let problem = example.map(|example| {
+            let remedy = "Rename the files, for example to db.example.org for the default pattern, \
+                          or change the pattern or the zones of 'auto'.";
+            Problem::new(
+                FILE_MISSING,
+                directory,
+                format!("No file in {directory} is served as a zone."),
+            )
+            .with_detail(format!(
+                "The name of {example} does not give a zone of this directive."
+            ))
+            .with_remedy(problems::with_restart(&self.target, remedy.to_owned()))
+            .with_plugin(self.target.plugin)
+        });
+        self.reporter.replace(FILE_MISSING, problem);
+    }
+
+    fn missing(&self, apex: &Name) -> Problem {
+        let zone = subject(apex);
+        let title = format!("The zone {zone} is not loaded.");
+        self.about(apex, Problem::new(ZONE_MISSING, zone, title))
+    }
+
+    fn about(&self, apex: &Name, problem: Problem) -> Problem {
+        problem.with_plugin(self.target.plugin).with_zone(apex)
+    }
+}
+
+/// Returns whether clients of this server get all records in spite of a warning.
+fn is_served_anyway(warning: &Warning) -> bool {
+    matches!(
+        warning.doubt,
+        Doubt::NoNs | Doubt::AliasAtApex(_) | Doubt::OtherTtl(..) | Doubt::LongTtl
+    )
+}
+
+/// Returns the name of a zone without its final dot, unless it is the root.
+fn subject(apex: &Name) -> String {
+    let name = apex.to_string();
+    let short = name.strip_suffix('.').filter(|short| !short.is_empty());
+    short.unwrap_or(&name).to_owned()
+}
