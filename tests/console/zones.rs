@@ -1,19 +1,16 @@
 //! Names within zones: who says so, and which labels a zone hides.
 
 use std::fs;
-use std::net::UdpSocket;
-use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use portolan_testkit::process::wait_for;
+use anyhow::ensure;
 
 use super::house::Engine;
 use super::lists::told;
-use super::problems::await_problem;
 use super::records::await_rows;
 use crate::dns::upstream::Upstream;
 use crate::observe::explain::await_told;
 use crate::observe::http;
+use crate::problems::await_raised;
 
 /// A zone with an alias and a delegation.
 pub(super) const ZONE: &str = "$TTL 60
@@ -198,17 +195,10 @@ fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
         "www.example.org fails. The zone example.org (Corefile:11) is not loaded. Clients \
          get SERVFAIL. -> See whether its primary runs, and lets this host transfer it.",
     )?;
-    await_problem(
-        &site,
-        "zone_missing",
-        Some("The zone example.net is not loaded."),
-    )?;
+    await_raised(&site, "zone_missing", "The zone example.net is not loaded.")?;
     fs::write(site.process.directory().join("db"), ZONE)?;
-    await_problem(
-        &site,
-        "zone_missing",
-        Some("The zone example.org is not loaded."),
-    )?;
+    site.ports.await_address("ns.example.net", [192, 0, 2, 1])?;
+    await_raised(&site, "zone_missing", "The zone example.org is not loaded.")?;
     let sources = &told(&site, "sources")?["items"];
     ensure!(
         sources[1]["names"] == 5 && sources[2]["state"] == "away",
@@ -220,49 +210,4 @@ fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
         "{page}"
     );
     Ok(())
-}
-
-#[test]
-fn a_change_of_a_zone_file_that_is_not_taken_is_a_problem() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
-    let site = engine.serve("file db example.org", &[("db", ZONE)])?;
-    site.ports.await_address("ns.example.org", [192, 0, 2, 1])?;
-    let file = site.process.directory().join("db");
-    fs::write(&file, format!("{ZONE}new A 192.0.2\n"))?;
-    let title = "The last change of the zone example.org is not in effect.";
-    await_problem(&site, "bad_zone_file", Some(title))?;
-    let remedy = &told(&site, "explain?name=new.example.org")?["remedy"];
-    ensure!(remedy.to_string().contains("db:8:"), "{remedy}");
-    fs::write(&file, ZONE)?;
-    await_problem(&site, "bad_zone_file", None)
-}
-
-#[test]
-fn a_secondary_that_refuses_notify_is_a_problem_until_it_takes_one() -> anyhow::Result<()> {
-    let secondary = UdpSocket::bind("127.0.0.1:0")?;
-    secondary.set_read_timeout(Some(Duration::from_millis(50)))?;
-    let answer = |rcode| {
-        let mut message = [0; 512];
-        let (length, from) = secondary.recv_from(&mut message)?;
-        // QR, and the response code.
-        (message[2], message[3]) = (message[2] | 0x80, rcode);
-        secondary.send_to(&message[..length], from)
-    };
-    let (engine, address) = (Engine::start()?, secondary.local_addr()?);
-    let lines = format!("file db example.org\ntransfer {{\nto {address}\n}}");
-    let site = engine.serve(&lines, &[("db", ZONE)])?;
-    let title = format!("{address} does not take NOTIFY for example.org.");
-    let shown = || Some(told(&site, "status").ok()?["title"] == *title);
-    // A message may have been sent again, and only the answer to the last one counts.
-    let answer_until = |rcode, is_shown| {
-        wait_for(|| {
-            while answer(rcode).is_ok() {}
-            shown().filter(|it| *it == is_shown)
-        })
-    };
-    answer_until(5, true).context("REFUSED is not shown")?;
-    await_problem(&site, "notify_fails", Some(&title))?;
-    engine.run("web", "app.example.org");
-    answer_until(0, false).context("the problem stays")?;
-    await_problem(&site, "notify_fails", None)
 }

@@ -1,1 +1,286 @@
-//! Problems of zones.
+//! Problems of zone files, transfers and signing.
+
+use std::fs::{self, Permissions};
+use std::net::UdpSocket;
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{Signal, free_port, wait_for};
+
+use super::files::{await_healthy, corefile, serve, write};
+use super::{await_cleared, await_raised};
+use crate::cli::site::Site;
+use crate::console::house::Engine;
+use crate::console::lists::told;
+use crate::dns::dnssec::keys::Key;
+use crate::dns::upstream::Upstream;
+use crate::support::needs;
+
+const FILE: &str = "file db example.org";
+
+/// Returns a zone whose copies are refreshed after half of `expire` seconds.
+fn zone(serial: u32, expire: u32) -> String {
+    format!("$TTL 60\n@ SOA ns host {serial} 3600 1 {expire} 60\n@ NS ns\nns A 192.0.2.1\n")
+}
+
+fn transfer_to(to: &str) -> String {
+    format!("{FILE}\ntransfer {{\nto {to}\n}}")
+}
+
+fn secondary_of(primaries: &str, properties: &str) -> String {
+    format!("secondary example.org {{\ntransfer from {primaries}\n{properties}\n}}")
+}
+
+fn reload(site: &Site, directives: &str) -> anyhow::Result<()> {
+    site.rewrite(&corefile(directives))?;
+    site.process.signal(Signal::SIGUSR1)
+}
+
+#[test]
+fn a_zone_without_its_file_is_one_problem_that_names_the_file() -> anyhow::Result<()> {
+    let site = serve(FILE, &[])?;
+    let problem = await_raised(&site, "zone_missing", "db does not exist")?;
+    ensure!(
+        problem["title"] == "The zone example.org is not loaded.",
+        "{problem}"
+    );
+    let status = told(&site, "status")?;
+    ensure!(!status.to_string().contains("file_missing"), "{status:#}");
+    write(&site, "db", "@ SOA\n")?;
+    await_raised(&site, "zone_missing", "Correct db:1:")?;
+    write(&site, "db", &zone(1, 60))?;
+    await_cleared(&site, "zone_missing")?;
+    await_healthy(&site)?;
+    fs::remove_file(site.process.directory().join("db"))?;
+    await_raised(&site, "file_missing", "earlier is still in effect").map(drop)
+}
+
+#[test]
+fn a_change_of_a_zone_file_that_is_not_loaded_is_a_problem() -> anyhow::Result<()> {
+    let site = serve(FILE, &[("db", &zone(1, 60))])?;
+    write(&site, "db", &format!("{}new A 192.0.2\n", zone(2, 60)))?;
+    await_raised(&site, "bad_zone_file", "db:5:")?;
+    let remedy = &told(&site, "explain?name=new.example.org")?["remedy"];
+    ensure!(remedy.to_string().contains("db:5:"), "{remedy}");
+    write(&site, "db", &format!("{}$INCLUDE more\n", zone(2, 60)))?;
+    await_raised(&site, "bad_zone_file", "more")?;
+    // The file that was included by mistake is still missing, but no longer matters.
+    write(&site, "db", &zone(2, 60))?;
+    await_cleared(&site, "bad_zone_file")?;
+    await_healthy(&site)
+}
+
+#[test]
+fn an_ignored_record_is_a_notice() -> anyhow::Result<()> {
+    let text = format!("{}nas.example.com. A 192.0.2.2\n", zone(1, 60));
+    let site = serve(FILE, &[("db", &text)])?;
+    await_raised(&site, "bad_zone_records", "nas.example.com. is not within")?;
+    write(&site, "db", &zone(1, 60))?;
+    await_cleared(&site, "bad_zone_records")
+}
+
+#[test]
+fn auto_reports_its_zone_files_and_no_others() -> anyhow::Result<()> {
+    let zone = zone(1, 60);
+    let files = [("zones/old/example.org.zone", &*zone)];
+    let site = serve("auto {\ndirectory zones\n}", &files)?;
+    let path = |name| site.process.directory().join("zones").join(name);
+    await_raised(
+        &site,
+        "file_missing",
+        "example.org.zone does not give a zone",
+    )?;
+    fs::File::create(path("backup.tar"))?.set_len(1 << 30)?;
+    write(&site, "zones/db.example.org", &zone)?;
+    await_healthy(&site)?;
+    write(&site, "zones/old/db.example.org", &zone)?;
+    write(&site, "zones/db.example.net", "@ SOA\n")?;
+    await_raised(&site, "duplicate_zone_file", "zones/old/db.example.org")?;
+    await_raised(&site, "zone_missing", "example.net")?;
+    fs::remove_file(path("old/db.example.org"))?;
+    fs::remove_file(path("db.example.net"))?;
+    await_cleared(&site, "duplicate_zone_file")?;
+    await_cleared(&site, "zone_missing")
+}
+
+#[test]
+fn a_label_that_a_zone_hides_is_a_notice_unless_both_agree() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("web", "app.example.org");
+    let with = |address| format!("{}app A {address}\n", zone(1, 60));
+    let site = engine.serve(FILE, &[("db", &with("192.0.2.2"))])?;
+    await_raised(&site, "name_hidden", "app.example.org")?;
+    write(&site, "db", &with("192.0.2.10"))?;
+    await_cleared(&site, "name_hidden")
+}
+
+#[test]
+fn a_copy_that_never_came_has_the_remedy_for_its_cause() -> anyhow::Result<()> {
+    let primary = serve(FILE, &[("db", &zone(1, 60))])?;
+    let site = serve(&secondary_of(&primary.ports.server().to_string(), ""), &[])?;
+    await_raised(&site, "zone_missing", "Allow this host to transfer")?;
+    reload(&primary, &transfer_to("*"))?;
+    await_cleared(&site, "zone_missing")?;
+    await_healthy(&site)
+}
+
+#[test]
+fn a_first_transfer_that_takes_long_is_a_problem() -> anyhow::Result<()> {
+    let primary = Upstream::silent()?;
+    let site = serve(&secondary_of(&primary.addr().to_string(), ""), &[])?;
+    await_raised(&site, "zone_missing", "has not finished")?;
+    await_raised(&site, "zone_missing", "reachable over UDP and TCP").map(drop)
+}
+
+#[test]
+fn a_copy_whose_primary_fails_is_stale_and_then_expires() -> anyhow::Result<()> {
+    let primary = serve(&transfer_to("*"), &[("db", &zone(1, 12))])?;
+    let site = serve(&secondary_of(&primary.ports.server().to_string(), ""), &[])?;
+    site.ports.await_address("ns.example.org", [192, 0, 2, 1])?;
+    reload(&primary, "file db example.net")?;
+    await_raised(&site, "zone_stale", "has loaded the zone")?;
+    await_raised(&site, "zone_missing", "The zone example.org has expired.")?;
+    await_cleared(&site, "zone_stale")?;
+    reload(&primary, &transfer_to("*"))?;
+    await_cleared(&site, "zone_missing")?;
+    await_healthy(&site)
+}
+
+#[test]
+fn a_copy_is_stale_while_the_serial_of_its_primary_is_lower() -> anyhow::Result<()> {
+    let primary = serve(&transfer_to("*"), &[("db", &zone(1, 8))])?;
+    let stored = format!(
+        "; portolan zone copy, version 1\n; confirmed {:020}\n; records 3\n{}",
+        u32::MAX,
+        zone(7, 8)
+    );
+    let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
+    let site = serve(&directive, &[("copies/example.org.zone", &stored)])?;
+    await_raised(
+        &site,
+        "zone_stale",
+        "Raise the serial on the primary above 7",
+    )?;
+    write(&primary, "db", &zone(8, 8))?;
+    await_cleared(&site, "zone_stale")
+}
+
+#[test]
+fn one_of_two_primaries_and_the_store_are_problems_while_they_fail() -> anyhow::Result<()> {
+    let zone = zone(1, 4);
+    let (first, second) = (
+        serve(&transfer_to("*"), &[("db", &zone)])?,
+        serve(&transfer_to("*"), &[])?,
+    );
+    let failing = second.ports.server().to_string();
+    let directive = secondary_of(
+        &format!("{} {failing}", first.ports.server()),
+        "store copies",
+    );
+    let site = serve(&directive, &[("copies", "not a directory")])?;
+    await_raised(&site, "primary_fails", &failing)?;
+    await_raised(&site, "store_fails", "cannot be written")?;
+    write(&second, "db", &zone)?;
+    fs::remove_file(site.process.directory().join("copies"))?;
+    await_cleared(&site, "primary_fails")?;
+    await_cleared(&site, "store_fails")
+}
+
+#[test]
+fn a_damaged_stored_copy_is_a_problem_until_it_is_replaced() -> anyhow::Result<()> {
+    let primary = serve(&transfer_to("*"), &[])?;
+    let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
+    let site = serve(&directive, &[("copies/example.org.zone", "damaged")])?;
+    await_raised(&site, "store_fails", "cannot be read")?;
+    write(&primary, "db", &zone(1, 60))?;
+    await_cleared(&site, "store_fails")
+}
+
+#[test]
+fn a_secondary_that_refuses_notify_is_a_problem_until_it_takes_one() -> anyhow::Result<()> {
+    let secondary = UdpSocket::bind("127.0.0.1:0")?;
+    secondary.set_read_timeout(Some(Duration::from_millis(50)))?;
+    let answer = |rcode| {
+        let mut message = [0; 512];
+        let (length, from) = secondary.recv_from(&mut message)?;
+        // QR, and the response code.
+        (message[2], message[3]) = (message[2] | 0x80, rcode);
+        secondary.send_to(&message[..length], from)
+    };
+    let address = secondary.local_addr()?.to_string();
+    let site = serve(&transfer_to(&address), &[("db", &zone(1, 60))])?;
+    let title = format!("{address} does not take NOTIFY for example.org.");
+    let shown = || Some(told(&site, "status").ok()?["title"] == *title);
+    // A message may have been sent again, and only the answer to the last one counts.
+    let answer_until = |rcode, is_shown| {
+        wait_for(|| {
+            while answer(rcode).is_ok() {}
+            shown().filter(|it| *it == is_shown)
+        })
+    };
+    answer_until(5, true).context("REFUSED is not shown")?;
+    await_raised(&site, "notify_fails", "answers REFUSED")?;
+    write(&site, "db", &zone(2, 60))?;
+    answer_until(0, false).context("the problem stays")?;
+    await_cleared(&site, "notify_fails")
+}
+
+#[test]
+fn a_secondary_that_acknowledges_notify_but_cannot_transfer_is_stale() -> anyhow::Result<()> {
+    // The secondary has the wrong port for its primary.
+    let secondary = serve(
+        &secondary_of(&format!("127.0.0.1:{}", free_port()), ""),
+        &[],
+    )?;
+    let address = secondary.ports.server().to_string();
+    let site = serve(&transfer_to(&address), &[("db", &zone(1, 3600))])?;
+    await_raised(&site, "secondary_stale", &address)?;
+    reload(
+        &secondary,
+        &secondary_of(&site.ports.server().to_string(), ""),
+    )?;
+    await_cleared(&site, "secondary_stale")
+}
+
+#[test]
+fn keys_that_are_inactive_broken_or_exposed_are_problems() -> anyhow::Result<()> {
+    if !needs(&["dnssec-keygen", "dnssec-settime"]) {
+        return Ok(());
+    }
+    let key = Key::new("-a 13 -G example.org")?;
+    let directives = format!("{FILE}\ndnssec example.org {{\nkey file {}\n}}", key.stem);
+    let site = serve(&directives, &[("db", &zone(1, 60))])?;
+    await_raised(&site, "cannot_sign", "no key is active")?;
+    key.set_times("-A now")?;
+    await_cleared(&site, "cannot_sign")?;
+
+    key.edit("private", "Activate: ", "Activate: soon")?;
+    await_raised(&site, "bad_dnssec_key", "expected a time")?;
+    key.edit("private", "Activate: soon", "Activate: ")?;
+    await_cleared(&site, "bad_dnssec_key")?;
+
+    let private = format!("{}.private", key.stem);
+    fs::set_permissions(&private, Permissions::from_mode(0o644))?;
+    await_raised(&site, "dnssec_key_exposed", &private)?;
+    fs::set_permissions(&private, Permissions::from_mode(0o600))?;
+    await_cleared(&site, "dnssec_key_exposed")
+}
+
+#[test]
+fn a_zone_that_differs_between_members_for_a_minute_is_a_problem() -> anyhow::Result<()> {
+    let (engine, ports) = (Engine::start()?, [free_port(), free_port()]);
+    let member = |name: &str, port: u16, seed: u16, zone: &str| {
+        let properties = format!(
+            "cluster_enabled true\nnode_name {name}\ncluster_bind_addr 127.0.0.1\n\
+             cluster_advertise_addr 127.0.0.1\ncluster_port {port}\ncluster_seeds 127.0.0.1:{seed}"
+        );
+        engine.serve_with(&properties, FILE, &[("db", zone)])
+    };
+    let longer = format!("{}www A 192.0.2.2\n", zone(1, 60));
+    let site = member("first", ports[0], ports[1], &zone(1, 60))?;
+    let _second = member("second", ports[1], ports[0], &longer)?;
+    await_raised(&site, "zone_differs", "here and on second")?;
+    write(&site, "db", &longer)?;
+    await_cleared(&site, "zone_differs")
+}

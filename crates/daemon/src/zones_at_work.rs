@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_server::ServedZones;
-use portolan_transfer::NotifyFailures;
 use portolan_zone::{Absence, Zone, Zones};
 use tokio::sync::watch;
 
@@ -15,8 +14,6 @@ pub(crate) struct ZonesAtWork {
     pub(crate) served: ServedZones,
     /// What each directive hands in. The first that has a zone counts.
     pub(crate) given: Vec<(&'static str, watch::Receiver<Zones>)>,
-    /// The secondaries that do not take NOTIFY.
-    pub(crate) notify_failures: NotifyFailures,
 }
 
 /// One zone.

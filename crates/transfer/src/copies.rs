@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 use portolan_tsig::unix_seconds;
 use portolan_zone::Absence;
@@ -31,6 +32,8 @@ use crate::Store;
 use crate::clock::now;
 use crate::expiry::Expiries;
 use crate::expiry::Expiry;
+use crate::problems;
+use crate::problems::RefreshError;
 use crate::schedule::Schedule;
 
 /// Copies of some zones from the same primaries.
@@ -81,8 +84,19 @@ struct Upkeep<'c> {
     schedule: Schedule,
     /// Shows when it expires.
     end: Expiry,
-    /// What the operator was told last.
-    told: Option<String>,
+    /// Why the last refresh failed, if it did.
+    error: Option<RefreshError>,
+    reporter: Reporter,
+}
+
+/// The result of a refresh for which at least one primary worked.
+struct Refresh {
+    /// The new version; `None` if the copy is as new as any.
+    zone: Option<Zone>,
+    /// What the other primaries did wrong.
+    others: Option<RefreshError>,
+    /// The serial of the copy, if all primaries have a lower one.
+    ahead: Option<u32>,
 }
 
 // === impl Copies ===
@@ -167,10 +181,11 @@ impl Copies {
             is_unsaved: false,
             schedule: Schedule::new(now()),
             end: self.parts.expires.of(apex, &self.primaries),
-            told: None,
+            error: None,
+            reporter: Reporter::new(),
         };
         copy.resume().await;
-        if self.outlet.borrow().zone(apex).is_none() {
+        if !copy.is_served() {
             copy.ask(copy.schedule.expires()).await;
         }
         if self.untried.fetch_sub(1, Ordering::Relaxed) == 1 {
@@ -221,7 +236,11 @@ impl Upkeep<'_> {
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(error)) => {
                 let (zone, file) = (self.apex, path.display());
-                warn!(%zone, %file, %error, "stored copy not taken");
+                let problem = problems::store_unreadable(zone, &path, &error);
+                self.reporter.raise_with(problem, |problem| {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    warn!(%zone, %file, %error, problem, hint, "stored copy not taken");
+                });
             }
         }
     }
@@ -236,39 +255,74 @@ impl Upkeep<'_> {
                     self.withdraw();
                     asking.await
                 }
+                () = tokio::time::sleep(SLOW), if self.zone.is_none() && self.error.is_none() => {
+                    self.reporter.raise_with(problems::zone_loading(self.apex), |problem| {
+                        info!(zone = %self.apex, problem = problem.kind.code, "still waiting for the first transfer");
+                    });
+                    asking.await
+                }
             }
         };
         if expires.is_some_and(|end| end <= now()) && result.is_err() {
             self.schedule.expired();
         }
         match result {
-            Ok(Some(zone)) => {
-                let zone = Arc::new(zone);
+            Ok(refresh) => self.refreshed(refresh).await,
+            Err(error) => self.failed(error),
+        }
+    }
+
+    async fn refreshed(&mut self, refresh: Refresh) {
+        match refresh.zone {
+            Some(zone) => {
                 self.confirmed(&zone.soa());
-                self.serve(zone);
+                self.serve(Arc::new(zone));
                 self.is_unsaved = true;
-                self.store().await;
-                self.told = None;
             }
-            Ok(None) => {
+            None => {
                 self.confirmed(&self.times().unwrap_or_default());
-                self.store().await;
                 // It may have expired.
-                if let Some(zone) = self.zone.clone()
-                    && self.all.outlet.borrow().zone(self.apex).is_none()
-                {
+                if let Some(zone) = self.zone.clone().filter(|_| !self.is_served()) {
                     self.serve(zone);
-                }
-                self.told = None;
-            }
-            Err(why) => {
-                self.schedule.failed(self.times().as_ref(), now());
-                if self.told.as_ref() != Some(&why) {
-                    warn!(zone = %self.apex, error = %why, "cannot transfer zone");
-                    self.told = Some(why);
                 }
             }
         }
+        self.error = None;
+        let (apex, reporter) = (self.apex, &self.reporter);
+        let ahead = refresh.ahead.map(RefreshError::serial_went_back);
+        let failing = refresh
+            .others
+            .map(|error| problems::primary_fails(apex, &error));
+        let has_problem = ahead.is_some() || failing.is_some();
+        reporter.replace(problems::ZONE_MISSING, None);
+        reporter.replace(
+            problems::ZONE_STALE,
+            ahead.map(|error| problems::zone_stale(apex, &error)),
+        );
+        reporter.replace(problems::PRIMARY_FAILS, failing);
+        self.store().await;
+        if has_problem || self.is_unsaved && self.all.store.is_some() {
+            self.schedule.check_again_soon(now());
+        }
+    }
+
+    fn failed(&mut self, error: RefreshError) {
+        self.schedule.failed(self.times().as_ref(), now());
+        let problem = match &self.zone {
+            None => problems::zone_not_loaded(self.apex, &error),
+            Some(_) if self.is_served() => problems::zone_stale(self.apex, &error),
+            Some(_) => problems::zone_expired(self.apex, Some(&error)),
+        };
+        self.reporter.replace(problems::PRIMARY_FAILS, None);
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(zone = %self.apex, error = %error.cause, problem, hint, "cannot transfer zone");
+        });
+        self.error = Some(error);
+    }
+
+    fn is_served(&self) -> bool {
+        self.all.outlet.borrow().zone(self.apex).is_some()
     }
 
     /// A primary has confirmed a copy with these times.
@@ -283,8 +337,7 @@ impl Upkeep<'_> {
     }
 
     /// Looks whether a primary has something newer: of several the highest serial counts.
-    /// `None` if the copy is as new as any.
-    async fn look(&self) -> Result<Option<Zone>, String> {
+    async fn look(&self) -> Result<Refresh, RefreshError> {
         let mut asked = tokio::task::JoinSet::new();
         for (index, primary) in self.all.primaries.iter().enumerate() {
             let (primary, apex) = (primary.clone(), self.apex.clone());
@@ -299,16 +352,19 @@ impl Upkeep<'_> {
         while let Some(Ok((index, serial))) = asked.join_next().await {
             match (self.all.primaries.get(index), serial) {
                 (Some(primary), Ok(serial)) => serials.push((serial, index, primary)),
-                (Some(primary), Err(error)) => failures.push((index, told(primary, &error))),
+                (Some(primary), Err(error)) => failures.push((primary.server, error)),
                 (None, _) => {}
             }
         }
-        if serials.is_empty() {
-            failures.sort();
-            let failures = failures.into_iter().map(|(_, failure)| failure);
-            return Err(failures.collect::<Vec<_>>().join("; "));
+        // The order of the primaries decides which remedy is shown.
+        let position = |server| self.all.primaries.iter().position(|it| it.server == server);
+        failures.sort_by_key(|(server, _)| position(*server));
+        if let Some(error) = RefreshError::of(&failures).filter(|_| serials.is_empty()) {
+            return Err(error);
         }
         let own = self.zone.as_ref().map(|zone| zone.soa().serial);
+        let is_ahead = |own: &u32| serials.iter().all(|(serial, ..)| is_newer(*own, *serial));
+        let ahead = own.filter(|own| failures.is_empty() && is_ahead(own));
         serials.retain(|(serial, ..)| own.is_none_or(|own| is_newer(*serial, own)));
         serials.sort_by(
             |(a, first, _), (b, second, _)| match (is_newer(*a, *b), a == b) {
@@ -317,17 +373,24 @@ impl Upkeep<'_> {
                 (false, false) => std::cmp::Ordering::Greater,
             },
         );
-        let mut failures = Vec::new();
+        let (mut zone, mut failed_transfers) = (None, Vec::new());
         for (serial, _, primary) in &serials {
             match self.transfer(primary, *serial).await {
-                Ok(zone) => return Ok(Some(zone)),
-                Err(error) => failures.push(told(primary, &error)),
+                Ok(transferred) => {
+                    zone = Some(transferred);
+                    break;
+                }
+                Err(error) => failed_transfers.push((primary.server, error)),
             }
         }
-        if failures.is_empty() {
-            return Ok(None);
+        match RefreshError::of(&failed_transfers) {
+            Some(error) if zone.is_none() => Err(error),
+            others => Ok(Refresh {
+                zone,
+                others: RefreshError::of(&failures).or(others),
+                ahead,
+            }),
         }
-        Err(failures.join("; "))
     }
 
     /// Has a primary send the zone: what is new, or if that is of no use all of it.
@@ -396,7 +459,12 @@ impl Upkeep<'_> {
 
     /// Serves the copy no more.
     fn withdraw(&self) {
-        error!(zone = %self.apex, "zone has expired");
+        self.reporter.replace(problems::ZONE_STALE, None);
+        let problem = problems::zone_expired(self.apex, self.error.as_ref());
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            error!(zone = %self.apex, problem, hint, "zone has expired");
+        });
         self.all
             .outlet
             .send_modify(|zones| zones.insert(self.apex.clone(), Err(Absence::Expired)));
@@ -415,16 +483,15 @@ impl Upkeep<'_> {
         };
         let written = tokio::task::spawn_blocking(write).await;
         self.is_unsaved = !matches!(written, Ok(Ok(())));
-        if let Ok(Err(error)) = written {
-            let (zone, file) = (self.apex, file.display());
-            warn!(%zone, %file, %error, "copy not stored");
-        }
+        let Ok(Err(error)) = written else {
+            return self.reporter.replace(problems::STORE_FAILS, None);
+        };
+        let problem = problems::store_unwritable(self.apex, &file, &error);
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(zone = %self.apex, file = %file.display(), %error, problem, hint, "copy not stored");
+        });
     }
-}
-
-/// What is wrong with a primary.
-fn told(primary: &Primary, error: &Failure) -> String {
-    format!("{}: {error}", primary.server)
 }
 
 /// Waits until a time; for ever if there is none.
@@ -434,3 +501,6 @@ async fn at(time: Option<tokio::time::Instant>) {
         None => std::future::pending().await,
     }
 }
+
+/// How long the first transfer may take before the missing zone is a problem.
+const SLOW: Duration = Duration::from_secs(2);

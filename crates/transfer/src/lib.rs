@@ -2,7 +2,8 @@
 //!
 //! Outwards: [`Notifier`] follows the zones that a server block serves, writes their
 //! journals, and tells secondaries (NOTIFY, RFC 1996). What to send when is decided by
-//! [`Notices`], which knows no socket and no clock.
+//! [`Notices`], which knows no socket and no clock. `lag` checks afterwards that a secondary has
+//! the version that it acknowledged.
 //!
 //! Inwards: [`Copies`] are zones of other servers. Each has a task that asks its primaries,
 //! and hands on what is new of it.
@@ -12,18 +13,17 @@
 mod clock;
 mod copies;
 mod expiry;
-mod failures;
+mod lag;
 mod notices;
 mod notifier;
 mod primary;
+mod problems;
 mod schedule;
 mod store;
 
 pub use copies::Copies;
 pub use copies::CopyParts;
 pub use expiry::Expiries;
-pub use failures::NotifyFailure;
-pub use failures::NotifyFailures;
 pub use notices::Notice;
 pub use notices::Notices;
 pub use notices::Verdict;

@@ -1,14 +1,11 @@
 //! Whom to tell of which zone, and when (RFC 1996).
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use tokio::time::Instant;
-
-use crate::failures::NotifyFailure;
 
 /// What is to be told, and what was.
 ///
@@ -18,6 +15,9 @@ use crate::failures::NotifyFailure;
 ///                                              |  ^
 ///                                              +--+ no answer in time, MOST times
 /// ```
+///
+/// A version that is refused or never answered is told again after [`RETRY`], because nothing else
+/// shows that the secondary has been fixed.
 #[derive(Debug, Default)]
 pub struct Notices {
     /// By zone, and number of the secondary.
@@ -37,8 +37,6 @@ struct State {
     silent_since: Option<Instant>,
     /// Until when the next version waits.
     rest: Instant,
-    /// The time at which the last version was refused or given up, and the answer to it.
-    failure: Option<(Instant, Option<Rcode>)>,
 }
 
 /// A message to send.
@@ -57,7 +55,7 @@ pub struct Notice {
 pub enum Verdict {
     /// It knows.
     Taken,
-    /// It does not want to, and that was not said before.
+    /// It answers with an error.
     Refused,
     /// Nobody waited for this.
     Unasked,
@@ -75,7 +73,6 @@ impl Notices {
             awaited: None,
             silent_since: None,
             rest: now,
-            failure: None,
         });
         state.due = Some(now.max(state.rest));
         state.sent = 0;
@@ -92,42 +89,39 @@ impl Notices {
     }
 
     /// The next message that is due; `id` is its id. The error is a zone of which a
-    /// secondary has not taken any notice, if that was not said before.
+    /// secondary has not taken any notice.
     pub fn next(&mut self, now: Instant, id: u16) -> Option<Result<Notice, (Name, usize)>> {
-        loop {
-            let is_due = |state: &State| state.due.is_some_and(|due| due <= now);
-            let mut states = self.by_zone.iter_mut();
-            let ((apex, secondary), state) = states.find(|(_, state)| is_due(state))?;
-            let is_silent = state
-                .silent_since
-                .is_some_and(|since| now >= since + SILENCE);
+        let retry = self.retry();
+        let is_due = |state: &State| state.due.is_some_and(|due| due <= now);
+        let mut states = self.by_zone.iter_mut();
+        let ((apex, secondary), state) = states.find(|(_, state)| is_due(state))?;
+        let is_silent = state
+            .silent_since
+            .is_some_and(|since| now >= since + SILENCE);
+        if state.sent == MOST || is_silent {
             if state.sent == MOST {
-                state.due = None;
+                (state.due, state.sent) = (Some(now + retry), 0);
             }
-            if state.sent == MOST || is_silent {
-                state.silent_since = None;
-                if state.failure.replace((now, None)).is_none() {
-                    return Some(Err((apex.clone(), *secondary)));
-                }
-                continue;
-            }
-            if state.sent == 0 {
-                state.rest = now + GAP;
-            }
-            state.due = Some(now + PATIENCE * 2_u32.pow(state.sent));
-            state.sent += 1;
-            state.awaited = Some(id);
-            state.silent_since.get_or_insert(now);
-            return Some(Ok(Notice {
-                apex: apex.clone(),
-                secondary: *secondary,
-                id,
-            }));
+            state.silent_since = None;
+            return Some(Err((apex.clone(), *secondary)));
         }
+        if state.sent == 0 {
+            state.rest = now + GAP;
+        }
+        state.due = Some(now + PATIENCE * 2_u32.pow(state.sent));
+        state.sent += 1;
+        state.awaited = Some(id);
+        state.silent_since.get_or_insert(now);
+        Some(Ok(Notice {
+            apex: apex.clone(),
+            secondary: *secondary,
+            id,
+        }))
     }
 
     /// A secondary has answered.
     pub fn answered(&mut self, notice: &Notice, rcode: Rcode, now: Instant) -> Verdict {
+        let retry = self.retry();
         let state = self
             .by_zone
             .get_mut(&(notice.apex.clone(), notice.secondary));
@@ -136,37 +130,30 @@ impl Notices {
             return Verdict::Unasked;
         };
         (state.awaited, state.silent_since) = (None, None);
+        let is_taken = rcode == Rcode::NOERROR;
         // Otherwise a newer version waits to be told.
         if state.sent > 0 {
-            (state.due, state.sent) = (None, 0);
+            (state.due, state.sent) = ((!is_taken).then(|| now + retry), 0);
         }
-        let is_taken = rcode == Rcode::NOERROR;
-        let had_failed = state.failure.is_some();
-        state.failure = (!is_taken).then_some((now, Some(rcode)));
-        match (is_taken, had_failed) {
-            (true, _) => Verdict::Taken,
-            (false, false) => Verdict::Refused,
-            (false, true) => Verdict::Unasked,
+        match is_taken {
+            true => Verdict::Taken,
+            false => Verdict::Refused,
         }
     }
 
-    /// What secondaries have not taken. `server` gives the address of one by its number.
-    pub(crate) fn failures(
-        &self,
-        server: impl Fn(usize) -> Option<SocketAddr>,
-    ) -> Vec<NotifyFailure> {
-        let failures = self.by_zone.iter().filter_map(|((apex, number), state)| {
-            let (at, rcode) = state.failure?;
-            Some(NotifyFailure {
-                apex: apex.clone(),
-                server: server(*number)?,
-                at,
-                rcode,
-            })
-        });
-        failures.collect()
+    /// Returns the pause before a failed version is told again. It grows with the number of
+    /// zones, so that a dead secondary of thousands of them causes little traffic.
+    fn retry(&self) -> Duration {
+        let count = u32::try_from(self.by_zone.len()).unwrap_or(u32::MAX);
+        RETRY.max(RETRY_PER_ZONE.saturating_mul(count))
     }
 }
+
+/// The shortest pause before a failed version is told again.
+const RETRY: Duration = Duration::from_secs(60);
+
+/// The share of each zone and secondary in that pause.
+const RETRY_PER_ZONE: Duration = Duration::from_millis(100);
 
 /// Between two versions that a secondary is told of: it has the last one soon enough, and
 /// containers that start one after the other do not keep it busy.
@@ -239,6 +226,11 @@ mod tests {
     }
 
     #[test]
+    fn a_version_that_was_given_up_is_told_again_a_minute_later() {
+        assert_eq!(run(93, 1, false).0, [0, 1, 3, 7, 15, 91, 92]);
+    }
+
+    #[test]
     fn who_does_not_answer_is_noticed_while_the_zone_keeps_changing() {
         let (sent, lost) = run(60, 60, false);
         assert_eq!(sent, (0..60).step_by(4).collect::<Vec<_>>());
@@ -276,16 +268,14 @@ mod tests {
                 expected
             );
         }
-        // It is told of the next version all the same, and only a change of mind is news.
+        assert_eq!(notices.poll_timeout(), Some(now + RETRY));
+        // It is told of the next version without that pause.
         notices.changed(&apex(), 1, now + GAP);
         assert!(matches!(notices.next(now + GAP, 8), Some(Ok(_))));
         assert_eq!(
             notices.answered(&notice(1, 8), Rcode::REFUSED, now + GAP),
-            Verdict::Unasked
+            Verdict::Refused
         );
-        let failures = notices.failures(|_| "192.0.2.1:53".parse().ok());
-        let untaken: Vec<_> = failures.iter().map(|it| (it.at, it.rcode)).collect();
-        assert_eq!(untaken, [(now + GAP, Some(Rcode::REFUSED))]);
         notices.gone(|_| false);
         assert_eq!(notices.poll_timeout(), None);
     }

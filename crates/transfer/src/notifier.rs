@@ -1,6 +1,7 @@
 //! Follows the zones of a server block, and tells secondaries of them.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::io;
 use std::net::IpAddr;
@@ -10,6 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use portolan_problems::Reporter;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -31,10 +33,12 @@ use tracing::warn;
 
 use crate::Notice;
 use crate::Notices;
-use crate::NotifyFailures;
 use crate::Verdict;
 use crate::clock::now;
-use crate::failures::reason;
+use crate::lag::Lag;
+use crate::lag::LagChecks;
+use crate::problems;
+use crate::problems::NotifyError;
 
 /// Keeps the journals of zones, and tells secondaries of each version.
 #[derive(Debug)]
@@ -45,8 +49,11 @@ pub struct Notifier {
     secondaries: Vec<Secondary>,
     /// `portolan_notifies_total`: direction, result.
     count: IntCounterVec,
-    /// Who has not taken what.
-    failures: NotifyFailures,
+    /// Why a secondary, by its number, has given no valid answer, if more than silence is known.
+    errors: BTreeMap<usize, NotifyError>,
+    /// Checks that secondaries fetch what they acknowledge.
+    lag: LagChecks,
+    reporter: Reporter,
     /// What there is to say.
     notices: Notices,
     /// Signed messages that have no answer yet.
@@ -80,18 +87,19 @@ impl Secondary {
 // === impl Notifier ===
 
 impl Notifier {
-    /// Will write `journals` and `failures`, and tell `secondaries`.
+    /// Will write `journals`, and tell `secondaries`.
     pub fn new(
         journals: Arc<ArcSwap<Journals>>,
         secondaries: Vec<Secondary>,
         count: IntCounterVec,
-        failures: NotifyFailures,
     ) -> Self {
         Self {
             journals,
             secondaries,
             count,
-            failures,
+            errors: BTreeMap::new(),
+            lag: LagChecks::default(),
+            reporter: Reporter::new(),
             notices: Notices::default(),
             exchanges: BTreeMap::new(),
             sockets: BTreeMap::new(),
@@ -104,7 +112,6 @@ impl Notifier {
         self.begin(zones).await;
         let mut buffer = vec![0; MOST_OCTETS];
         loop {
-            self.show_failures();
             let due = self.notices.poll_timeout();
             let sockets: Vec<_> = self.sockets.values().cloned().collect();
             tokio::select! {
@@ -117,6 +124,9 @@ impl Notifier {
                 },
                 (length, from) = receive(&sockets, &mut buffer) => {
                     self.take(buffer.get(..length).unwrap_or_default(), from);
+                }
+                ((apex, number), lag) = self.lag.next(&self.secondaries) => {
+                    self.report_lag(&apex, number, lag);
                 }
                 () = async {
                     match due {
@@ -151,6 +161,8 @@ impl Notifier {
         };
         self.journals.store(Arc::new(journals));
         self.notices.gone(|apex| served.zone(apex).is_some());
+        self.lag.retain(|apex| served.zone(apex).is_some());
+        self.clear_unserved(&served);
         for zone in changed {
             self.changed(zone.apex());
         }
@@ -171,12 +183,18 @@ impl Notifier {
             let notice = match next {
                 Ok(notice) => notice,
                 Err((apex, number)) => {
-                    self.complain(&apex, number, None);
+                    let error = self.errors.get(&number).unwrap_or(&NotifyError::Silent);
+                    self.complain(&apex, number, error);
                     continue;
                 }
             };
-            if let Err(error) = self.send(&notice).await {
-                tracing::debug!(zone = %notice.apex, %error, "NOTIFY not sent");
+            match self.send(&notice).await {
+                Ok(()) => drop(self.errors.remove(&notice.secondary)),
+                Err(error) => {
+                    tracing::debug!(zone = %notice.apex, %error, "NOTIFY not sent");
+                    self.errors
+                        .insert(notice.secondary, NotifyError::Unsent(error.to_string()));
+                }
             }
         }
     }
@@ -222,8 +240,8 @@ impl Notifier {
         for number in numbers {
             if let Some((apex, verdict, rcode)) = self.judge(message.to_vec(), number) {
                 match verdict {
-                    Verdict::Taken => self.count("ok"),
-                    Verdict::Refused => self.complain(&apex, number, Some(rcode)),
+                    Verdict::Taken => self.acknowledged(apex, number),
+                    Verdict::Refused => self.complain(&apex, number, &NotifyError::Refused(rcode)),
                     Verdict::Unasked => {}
                 }
             }
@@ -240,8 +258,12 @@ impl Notifier {
         }
         let about = (apex, number);
         if let Some(exchange) = self.exchanges.get(&about) {
-            // What is not signed as it should be may be from anybody.
-            exchange.clone().verify(&mut message, unix_seconds()).ok()?;
+            // What is not signed as it should be may be from anybody. It is only kept to
+            // explain why no valid answer comes.
+            if let Err(error) = exchange.clone().verify(&mut message, unix_seconds()) {
+                self.errors.insert(number, NotifyError::Unverified(error));
+                return None;
+            }
         }
         let notice = Notice {
             apex: about.0.clone(),
@@ -255,19 +277,65 @@ impl Notifier {
         Some((notice.apex, verdict, parsed.rcode()))
     }
 
-    /// Says that a secondary does not listen.
-    fn complain(&self, apex: &Name, number: usize, rcode: Option<Rcode>) {
-        self.count("failed");
+    fn acknowledged(&mut self, apex: Name, number: usize) {
+        self.count("ok");
         if let Some(secondary) = self.secondaries.get(number) {
-            let server = secondary.server;
-            warn!(zone = %apex, %server, "secondary does not take NOTIFY: it {}", reason(rcode));
+            let subject = problems::secondary_subject(&apex, secondary.server);
+            self.reporter.clear(problems::NOTIFY_FAILS, &subject);
+        }
+        if let Some(journal) = self.journals.load().of(&apex) {
+            self.lag
+                .acknowledged((apex, number), journal.zone().soa().serial, now());
         }
     }
 
-    /// Writes down which secondaries do not listen.
-    fn show_failures(&self) {
-        let server = |number: usize| Some(self.secondaries.get(number)?.server);
-        self.failures.set(self.notices.failures(server));
+    /// Says that a secondary does not listen.
+    fn complain(&self, apex: &Name, number: usize, error: &NotifyError) {
+        let Some(secondary) = self.secondaries.get(number) else {
+            return;
+        };
+        let problem = problems::notify_fails(apex, secondary, error);
+        self.reporter.raise_with(problem, |problem| {
+            self.count("failed");
+            let (server, problem, hint) = (secondary.server, problem.kind.code, &*problem.remedy);
+            warn!(zone = %apex, %server, problem, hint, "secondary does not take NOTIFY: it {error}");
+        });
+    }
+
+    fn report_lag(&self, apex: &Name, number: usize, lag: Lag) {
+        let Some(&Secondary { server, .. }) = self.secondaries.get(number) else {
+            return;
+        };
+        match lag {
+            Lag::Stale { expected, found } => {
+                self.reporter
+                    .raise(problems::secondary_stale(apex, server, expected, found));
+            }
+            Lag::None => {
+                let subject = problems::secondary_subject(apex, server);
+                self.reporter.clear(problems::SECONDARY_STALE, &subject);
+            }
+        }
+    }
+
+    /// Clears the problems of the zones that are no longer served.
+    fn clear_unserved(&self, zones: &Zones) {
+        let active = self.reporter.active();
+        if active.is_empty() {
+            return;
+        }
+        let served = zones.iter().filter(|(_, zone)| zone.is_ok());
+        let subjects = served.flat_map(|(apex, _)| {
+            self.secondaries
+                .iter()
+                .map(move |it| problems::secondary_subject(apex, it.server))
+        });
+        let subjects: BTreeSet<String> = subjects.collect();
+        for problem in active.into_iter().map(|active| active.problem) {
+            if !subjects.contains(&problem.subject) {
+                self.reporter.clear(problem.kind, &problem.subject);
+            }
+        }
     }
 
     /// Counts what became of a version.

@@ -71,6 +71,12 @@ impl Schedule {
         self.next = now + pause;
     }
 
+    /// A primary or the store has failed although the copy is confirmed. Its recovery should not
+    /// go unnoticed for the whole REFRESH time.
+    pub(crate) fn check_again_soon(&mut self, now: Instant) {
+        self.next = self.next.min(now + LAST_PAUSE);
+    }
+
     /// The copy is served no more. The primaries are asked on.
     pub(crate) fn expired(&mut self) {
         self.expires = None;

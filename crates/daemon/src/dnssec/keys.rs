@@ -16,6 +16,8 @@ use tracing::{info, warn};
 pub(crate) struct KeyFiles {
     /// The key.
     pub(crate) key: Arc<ZoneKey>,
+    /// Why the files cannot be used as they are now, if `key` is from an earlier state of them.
+    pub(crate) error: Option<String>,
     /// The path of its files without their endings, and where that is written.
     stem: Located<PathBuf>,
     /// How they were when they were last looked at.
@@ -50,14 +52,12 @@ impl KeyFiles {
                     Err(error @ KeyError::Unreadable(ErrorKind::PermissionDenied, _)),
                     Some(known),
                 ) => {
+                    // This is no problem unless the files have changed, which `refresh` finds.
                     warn!(%error, "key not loaded, keeping the last");
                     known.clone()
                 }
                 (read, _) => read?,
             };
-            if let Some(path) = files.exposed() {
-                warn!(path = %path.display(), "private key can be read by all users");
-            }
             all.push(files);
         }
         Ok(all)
@@ -89,6 +89,7 @@ impl KeyFiles {
         }
         Ok(Self {
             key,
+            error: None,
             stem: stem.clone(),
             stamps,
         })
@@ -107,14 +108,19 @@ impl KeyFiles {
                 true
             }
             Err(error) => {
-                warn!(%error, "key not loaded, keeping the last");
+                self.error = Some(error.to_string());
                 false
             }
         }
     }
 
+    /// Returns the path of its files without their endings.
+    pub(crate) fn stem(&self) -> &Path {
+        &self.stem
+    }
+
     /// The private file, if all users may read it.
-    pub(super) fn exposed(&self) -> Option<PathBuf> {
+    pub(crate) fn exposed(&self) -> Option<PathBuf> {
         let [_, private] = paths(&self.stem);
         (fs::metadata(&private).ok()?.mode() & READ_BY_OTHERS != 0).then_some(private)
     }

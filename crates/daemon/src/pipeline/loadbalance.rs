@@ -9,11 +9,14 @@ use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use portolan_config as config;
 use portolan_config::ServerBlock;
+use portolan_problems::{Kind, Problem, Reporter};
 use portolan_server::{Finisher, LoadBalance, Weights};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::place::Place;
+
+const BAD_WEIGHTS_FILE: Kind = Kind::warning("bad_weights_file");
 
 /// What orders the addresses in the responses of a block.
 pub(super) fn finisher(
@@ -60,28 +63,46 @@ fn read_weights(file: &Path) -> anyhow::Result<Weights> {
 }
 
 /// Reads a file of weights again and again. A file with a mistake leaves the
-/// weights as they are, and is reported once.
+/// weights as they are, and is a problem until it is fixed.
 async fn follow_weights(file: Box<Path>, interval: Duration, weights: Arc<ArcSwap<Weights>>) {
-    let mut reported = None;
+    let reporter = Reporter::new();
     loop {
         tokio::time::sleep(interval).await;
         let path = file.clone();
         let read = tokio::task::spawn_blocking(move || read_weights(&path)).await;
         match read {
             Ok(Ok(fresh)) => {
-                reported = None;
+                reporter.replace(BAD_WEIGHTS_FILE, None);
                 if **weights.load() != fresh {
                     weights.store(Arc::new(fresh));
                 }
             }
-            Ok(Err(error)) => {
-                let text = format!("{error:#}");
-                if reported.as_ref() != Some(&text) {
-                    tracing::warn!(plugin = "loadbalance", "weights stay as they were: {text}");
-                    reported = Some(text);
-                }
-            }
+            Ok(Err(error)) => raise_bad_file(&reporter, &file, &error),
             Err(_) => return,
         }
     }
+}
+
+fn raise_bad_file(reporter: &Reporter, file: &Path, error: &anyhow::Error) {
+    let file = file.to_string_lossy();
+    let problem = Problem::new(
+        BAD_WEIGHTS_FILE,
+        &*file,
+        format!("The weights in {file} cannot be loaded."),
+    )
+    .with_detail("The weights that were read earlier are still in effect.")
+    .with_remedy(match error.is::<std::io::Error>() {
+        true => format!("Make the file readable for the server: {error:#}."),
+        false => format!("Correct {error:#}."),
+    })
+    .with_plugin("loadbalance");
+    reporter.raise_with(problem, |problem| {
+        let (plugin, problem, hint) = (problem.plugin, problem.kind.code, &*problem.remedy);
+        tracing::warn!(
+            plugin,
+            problem,
+            hint,
+            "weights stay as they were: {error:#}"
+        );
+    });
 }

@@ -90,7 +90,6 @@ impl TransferParts {
             Arc::clone(&journals),
             secondaries.collect(),
             self.notifies.clone(),
-            zones.shown.notify_failures.clone(),
         );
         let (versions, begun) = (zones.transferred.versions(), begun.clone());
         let notify = async move {

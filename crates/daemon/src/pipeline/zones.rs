@@ -6,11 +6,13 @@ mod asked;
 mod assembly;
 mod copies;
 mod files;
+mod hidden;
 mod kubernetes;
 mod made;
 mod metrics;
 mod names;
 mod numbers;
+mod problems;
 mod signing;
 mod together;
 
@@ -188,7 +190,6 @@ impl ZoneOrigins {
                 .iter()
                 .map(|it| (it.plugin, it.zones.clone()))
                 .collect(),
-            ..ZonesAtWork::default()
         };
         let layers = local.layers.to_vec();
         let names = Names::new(

@@ -12,8 +12,8 @@ use portolan_zone::dnssec::{Chained, Signer};
 use portolan_zone::{Absence, Merged, Zone, Zones};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::warn;
 
+use super::hidden::HiddenNames;
 use super::metrics::{Families, ZoneGauges};
 use super::names::Names;
 use super::numbers::Numbers;
@@ -46,8 +46,8 @@ pub(super) struct Assembly {
     now: Zones,
     /// When the next version may come.
     next: Option<Instant>,
-    /// Names that were told to be hidden.
-    hidden: BTreeSet<Name>,
+    /// The local names that the zones hide.
+    hidden: HiddenNames,
 }
 
 /// A zone with the names of other stages.
@@ -62,6 +62,8 @@ struct Assembled {
     chained: Option<Chained>,
     /// Where its serials come from.
     numbering: Numbering,
+    /// The directive that it comes from.
+    plugin: &'static str,
     /// Whether it differs from its last version.
     has_changed: bool,
     /// Its figures.
@@ -114,7 +116,7 @@ impl Assembly {
             signers,
             now: Zones::default(),
             next: None,
-            hidden: BTreeSet::new(),
+            hidden: HiddenNames::default(),
         }
     }
 
@@ -153,8 +155,10 @@ impl Assembly {
 
     /// Another member has a version of a zone.
     pub(super) fn hear(&mut self, member: &Arc<str>, version: &ZoneVersion, now: Instant) {
-        if self.numbers.hear(member, version, now)
-            && let Some(zone) = self.zones.get_mut(&version.zone)
+        let zone = self.zones.get_mut(&version.zone);
+        let plugin = zone.as_ref().map(|zone| zone.plugin);
+        if self.numbers.hear(member, version, plugin, now)
+            && let Some(zone) = zone
         {
             zone.has_changed = true;
         }
@@ -237,7 +241,7 @@ impl Assembly {
             for (apex, _) in zones.iter() {
                 numberings
                     .entry(apex.clone())
-                    .or_insert(directive.numbering);
+                    .or_insert((directive.numbering, directive.plugin));
             }
             given.join(&zones);
         }
@@ -252,8 +256,8 @@ impl Assembly {
             let known = self.zones.get(apex);
             match zone {
                 Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
-                    let numbering = numberings.get(apex).copied().unwrap_or_default();
-                    let assembled = self.assembled(apex, base, numbering);
+                    let origin = numberings.get(apex).copied().unwrap_or_default();
+                    let assembled = self.assembled(apex, base, origin);
                     self.zones.insert(apex.clone(), assembled);
                     self.now.insert(apex.clone(), Ok(Arc::clone(base)));
                 }
@@ -269,7 +273,12 @@ impl Assembly {
     }
 
     /// A zone as a directive has it now, with the serial that it had.
-    fn assembled(&self, apex: &Name, base: &Arc<Zone>, numbering: Numbering) -> Assembled {
+    fn assembled(
+        &self,
+        apex: &Name,
+        base: &Arc<Zone>,
+        (numbering, plugin): (Numbering, &'static str),
+    ) -> Assembled {
         let mut merged = Merged::new((**base).clone());
         if let Some(known) = self.zones.get(apex) {
             merged = merged.with_serial(known.merged.zone().soa().serial);
@@ -280,6 +289,7 @@ impl Assembly {
             signer: None,
             chained: self.zones.get(apex).and_then(|known| known.chained.clone()),
             numbering,
+            plugin,
             has_changed: true,
             gauges: self.families.zone(apex),
         }
@@ -289,13 +299,21 @@ impl Assembly {
     /// that are others. Gives the apexes of the zones that they change.
     fn take_names(&mut self, others: &BTreeSet<Name>) -> BTreeSet<Name> {
         let mut by_apex: BTreeMap<Name, BTreeMap<_, _>> = BTreeMap::new();
-        for name in self.names.take(!others.is_empty()) {
-            if let Some(apex) = self.now.apex_of(&name) {
+        let mut names = self.names.take(!others.is_empty());
+        if !others.is_empty() {
+            // A hidden name may have gone at the same time, and is not among all names then.
+            names.extend(self.hidden.iter().cloned());
+        }
+        for name in names {
+            let apex = self.now.apex_of(&name);
+            if let Some(apex) = apex.filter(|apex| self.zones.contains_key(*apex)) {
                 let claims = self.names.claims(&name);
                 by_apex
                     .entry(apex.clone())
                     .or_default()
                     .insert(name, claims);
+            } else {
+                self.hidden.remove(&name);
             }
         }
         let mut touched = BTreeSet::new();
@@ -310,11 +328,11 @@ impl Assembly {
                 zone.has_changed = true;
                 touched.insert(apex.clone());
             }
-            self.hidden
-                .retain(|name| !claims.contains_key(name) || hidden.contains(name));
-            for name in hidden {
-                if self.hidden.len() < MAX_TOLD && self.hidden.insert(name.clone()) {
-                    warn!(zone = %apex, %name, "name is hidden by the zone");
+            let hidden = BTreeSet::from_iter(hidden);
+            for (name, claims) in &claims {
+                match hidden.contains(name) {
+                    true => self.hidden.insert(name, claims, &zone.base, zone.plugin),
+                    false => self.hidden.remove(name),
                 }
             }
         }
@@ -328,6 +346,9 @@ impl Assembly {
         let Some(signers) = &mut self.signers else {
             return touched;
         };
+        for apex in others.iter().filter(|apex| !self.zones.contains_key(*apex)) {
+            signers.clear_problem(apex);
+        }
         let has_changed = signers.take_change();
         let zones = self.zones.iter_mut();
         for (apex, zone) in zones.filter(|(apex, _)| has_changed || others.contains(*apex)) {
@@ -396,6 +417,3 @@ const PACE: Duration = Duration::from_secs(1);
 
 /// How often it is looked whether a start is over.
 const LOOK: Duration = Duration::from_millis(50);
-
-/// Most names that are told to be hidden.
-const MAX_TOLD: usize = 1_000;

@@ -6,13 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use portolan_cluster::{Versions, ZoneVersion};
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 use portolan_zone::dnssec::Signer;
 use portolan_zone::{Row, Serials, Zone, is_newer};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::Numbering;
+use super::{Numbering, problems};
 
 /// The serials of the zones of one server block. Clones are the same.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +22,7 @@ pub(super) struct Numbers {
     all: Arc<Mutex<All>>,
     /// Whether other servers may have copies of the zones.
     is_transferred: bool,
+    reporter: Arc<Reporter>,
 }
 
 /// All serials of a block.
@@ -41,8 +43,8 @@ pub(super) struct AllNumbers(Mutex<BTreeMap<String, Arc<Mutex<All>>>>);
 struct Number {
     /// The serial.
     serials: Serials,
-    /// Members that have another content, and since when; nothing once that was told.
-    apart: BTreeMap<Arc<str>, Option<Instant>>,
+    /// Members that have another content, with the first and the last time that they said so.
+    apart: BTreeMap<Arc<str>, (Instant, Instant)>,
 }
 
 // === impl Numbers ===
@@ -120,17 +122,36 @@ impl Numbers {
     }
 
     /// Another member has a version. Says whether the zone gets another serial for it.
-    pub(super) fn hear(&self, member: &Arc<str>, version: &ZoneVersion, now: Instant) -> bool {
+    /// `plugin` is the directive of the zone, if it is served.
+    pub(super) fn hear(
+        &self,
+        member: &Arc<str>,
+        version: &ZoneVersion,
+        plugin: Option<&'static str>,
+        now: Instant,
+    ) -> bool {
         let mut all = self.lock();
         let Some(Number { serials, apart }) = all.given.get_mut(&version.zone) else {
             return false;
         };
-        if version.content == serials.content() {
-            apart.remove(member);
-        } else if apart.len() < MAX_APART || apart.contains_key(member) {
-            let since = apart.entry(Arc::clone(member)).or_insert(Some(now));
-            if since.take_if(|since| *since + LONG <= now).is_some() {
-                warn!(zone = %version.zone, member = &**member, "members have different contents of the zone");
+        apart.retain(|_, (_, last)| now < *last + FORGOTTEN);
+        match plugin.filter(|_| version.content != serials.content()) {
+            Some(plugin) if apart.len() < MAX_APART || apart.contains_key(member) => {
+                let (first, last) = apart.entry(Arc::clone(member)).or_insert((now, now));
+                *last = now;
+                if *first + LONG <= now {
+                    let (zone, member) = (&version.zone, &**member);
+                    self.reporter.raise_with(problems::zone_differs(zone, member, plugin), |problem| {
+                        let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                        warn!(%zone, member, problem, hint, "members have different contents of the zone");
+                    });
+                }
+            }
+            _ => {
+                if apart.remove(member).is_some() {
+                    let subject = problems::member_subject(&version.zone, member);
+                    self.reporter.clear(problems::ZONE_DIFFERS, &subject);
+                }
             }
         }
         serials.hear(version.serial, version.content).is_some()
@@ -151,6 +172,7 @@ impl AllNumbers {
         Numbers {
             all: Arc::clone(all.entry(keys).or_default()),
             is_transferred,
+            reporter: Arc::default(),
         }
     }
 }
@@ -160,6 +182,9 @@ const SIGNED_SINCE: u32 = 1_767_225_600;
 
 /// Members whose names are on their way have other contents for less than this.
 const LONG: Duration = Duration::from_mins(1);
+
+/// A member that has not repeated its version for this long has left, and starts anew if it returns.
+const FORGOTTEN: Duration = Duration::from_mins(2);
 
 /// Most members of which it is known that their contents differ.
 const MAX_APART: usize = 256;

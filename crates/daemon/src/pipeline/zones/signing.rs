@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use portolan_config::{Dnssec, ServerBlock};
+use portolan_problems::Reporter;
 use portolan_server::{ServedZones, SigningQueue, ZoneSigning};
 use portolan_zone::Zones;
 use portolan_zone::dnssec::{Policy, RENEWAL_PERIOD, SignatureCache, ZoneKey};
@@ -18,10 +19,11 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tracing::warn;
 
 use self::metrics::{Entries, Families};
 use self::versions::Versions;
-use super::{Given, LocalNames, Numbering};
+use super::{Given, LocalNames, Numbering, problems};
 use crate::dnssec::{KeyFiles, PRESIGNED, earliest, now};
 use crate::place::Place;
 
@@ -73,6 +75,7 @@ struct Upkeep {
     served: ServedZones,
     /// What a reload keeps.
     kept: Arc<Kept>,
+    reporter: Reporter,
 }
 
 // === impl Signing ===
@@ -145,7 +148,9 @@ impl Signing {
             teller,
             served: served.clone(),
             kept,
+            reporter: Reporter::new(),
         };
+        upkeep.report();
         upkeep.tell();
         tasks.spawn(stop.clone().run_until_cancelled_owned(upkeep.run()));
         Ok(Some(BlockSigning {
@@ -224,6 +229,7 @@ impl Upkeep {
                 self.told_at = None;
             }
         }
+        self.report();
         self.tell();
         make_room(
             &self.kept.cache,
@@ -232,6 +238,30 @@ impl Upkeep {
         );
         self.kept.entries.set(self.kept.cache.entries());
         self
+    }
+
+    /// Raises or clears the problems of the key files.
+    fn report(&self) {
+        for files in &self.keys {
+            let stem = files.stem().to_string_lossy();
+            let Some(error) = &files.error else {
+                self.reporter.clear(problems::BAD_DNSSEC_KEY, &stem);
+                continue;
+            };
+            self.reporter
+                .raise_with(problems::bad_key(&stem, error), |problem| {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    warn!(%error, problem, hint, "key not loaded, keeping the last");
+                });
+        }
+        let exposed = self.keys.iter().filter_map(KeyFiles::exposed);
+        let exposed = exposed.map(|path| problems::exposed_key(&path.to_string_lossy()));
+        self.reporter
+            .replace_with(problems::DNSSEC_KEY_EXPOSED, exposed, |problem| {
+                let (path, problem, hint) =
+                    (&*problem.subject, problem.kind.code, &*problem.remedy);
+                warn!(path, problem, hint, "private key can be read by all users");
+            });
     }
 
     /// Tells the keys, if zones are signed differently by now.

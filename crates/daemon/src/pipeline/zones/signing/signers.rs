@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::Dnssec;
+use portolan_problems::{Problem, Reporter};
+use portolan_proto::Name;
 use portolan_zone::Zone;
 use portolan_zone::dnssec::{Policy, Signer, ZoneKey};
 use prometheus::IntCounterVec;
@@ -10,6 +12,7 @@ use tokio::sync::watch;
 use tracing::error;
 
 use crate::dnssec::PRESIGNED;
+use crate::pipeline::zones::problems;
 
 /// Makes the signers of a block's zones.
 pub(crate) struct Signers {
@@ -21,6 +24,7 @@ pub(crate) struct Signers {
     keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
     /// Counts signatures by zone.
     made: IntCounterVec,
+    reporter: Reporter,
 }
 
 // === impl Signers ===
@@ -38,6 +42,7 @@ impl Signers {
             policy,
             keys,
             made,
+            reporter: Reporter::new(),
         }
     }
 
@@ -58,7 +63,11 @@ impl Signers {
             return None;
         }
         if zone.is_presigned() {
-            error!(zone = %apex, error = format!("the zone {PRESIGNED}"), "cannot sign");
+            self.raise(
+                apex,
+                problems::presigned(apex),
+                &format!("the zone {PRESIGNED}"),
+            );
             return None;
         }
         let made = self.made.with_label_values(&[apex.to_string()]);
@@ -71,9 +80,23 @@ impl Signers {
             count,
             now,
         );
-        if let Some(error) = signer.error() {
-            error!(zone = %apex, %error, "cannot sign");
+        match signer.error() {
+            Some(error) => self.raise(apex, problems::cannot_sign(apex, error), &error.to_string()),
+            None => self.clear_problem(apex),
         }
         Some(Arc::new(signer))
+    }
+
+    /// Clears the problem of a zone that can be signed again, or is no longer served.
+    pub(crate) fn clear_problem(&self, apex: &Name) {
+        self.reporter
+            .clear(problems::CANNOT_SIGN, &problems::subject(apex));
+    }
+
+    fn raise(&self, apex: &Name, problem: Problem, error: &str) {
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            error!(zone = %apex, error, problem, hint, "cannot sign");
+        });
     }
 }

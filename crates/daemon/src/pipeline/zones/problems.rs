@@ -1,0 +1,114 @@
+//! The problems of signing zones, and of merging them with local names.
+
+use std::time::Duration;
+
+use portolan_problems::{Kind, Problem};
+use portolan_proto::Name;
+use portolan_zone::dnssec::SignError;
+
+pub(super) const CANNOT_SIGN: Kind = Kind::critical("cannot_sign");
+pub(super) const BAD_DNSSEC_KEY: Kind = Kind::warning("bad_dnssec_key");
+pub(super) const ZONE_DIFFERS: Kind = Kind::warning("zone_differs");
+pub(super) const NAME_HIDDEN: Kind = Kind::notice("name_hidden");
+pub(super) const DNSSEC_KEY_EXPOSED: Kind = Kind::info("dnssec_key_exposed");
+
+/// Members repeat their versions every second, so one that is silent for this long has left or no
+/// longer has the zone.
+const VERSION_LIFETIME: Duration = Duration::from_secs(30);
+
+/// Describes a zone for which no signatures can be made.
+pub(super) fn cannot_sign(apex: &Name, error: SignError) -> Problem {
+    unsigned(apex)
+        .with_detail(format!(
+            "Resolvers that ask for signatures get SERVFAIL, because {error}."
+        ))
+        .with_remedy(match error {
+            SignError::NoActiveKey => {
+                "Activate a key with dnssec-settime, or add a key for the zone."
+            }
+            SignError::Clock => "Set the clock of this host.",
+            SignError::Random => "Allow the server to use the getrandom system call.",
+        })
+}
+
+/// Describes a zone that is to be signed here, but already has signatures.
+pub(super) fn presigned(apex: &Name) -> Problem {
+    unsigned(apex)
+        .with_detail("It already has signatures, and is served with those.")
+        .with_remedy("Serve the unsigned zone, or leave it out of the zones of 'dnssec'.")
+}
+
+/// Describes key files that cannot be used. `error` includes the place and how to fix it.
+pub(super) fn bad_key(stem: &str, error: &str) -> Problem {
+    Problem::new(
+        BAD_DNSSEC_KEY,
+        stem,
+        format!("The key {stem} cannot be loaded."),
+    )
+    .with_detail("The server keeps using the key and the times that it loaded earlier.")
+    .with_remedy(format!("Fix its files: {error}."))
+    .with_plugin("dnssec")
+}
+
+/// Describes a private key with too wide permissions.
+pub(super) fn exposed_key(path: &str) -> Problem {
+    Problem::new(
+        DNSSEC_KEY_EXPOSED,
+        path,
+        format!("All users can read the private key {path}."),
+    )
+    .with_detail("Anyone who reads it can forge answers for the zone.")
+    .with_remedy("Give the file to the user that the server runs as, and run chmod o-r on it.")
+    .with_plugin("dnssec")
+}
+
+/// Describes a member that has other records in a zone than this one.
+pub(super) fn zone_differs(apex: &Name, member: &str, plugin: &'static str) -> Problem {
+    let title = format!(
+        "The zone {} has different contents here and on {member}.",
+        subject(apex)
+    );
+    Problem::new(ZONE_DIFFERS, member_subject(apex, member), title)
+        .with_detail("Clients and secondaries get different answers from the two members.")
+        .with_remedy(
+            "Compare the output of portolan records on both. They need the same zone files, \
+             hosts files and DNSSEC keys.",
+        )
+        .with_plugin(plugin)
+        .with_zone(apex)
+        .with_lifetime(VERSION_LIFETIME)
+}
+
+/// Describes a local name that a zone keeps from being answered.
+pub(super) fn name_hidden(name: &Name, apex: &Name, plugin: &'static str) -> Problem {
+    let (name, zone) = (subject(name), subject(apex));
+    Problem::new(NAME_HIDDEN, &*name, format!("The local name {name} is hidden by the zone {zone}."))
+        .with_detail("The zone has its own records for the name, delegates it, or was signed elsewhere.")
+        .with_remedy("Choose another name, or change the zone. portolan explain shows which source has the name.")
+        .with_plugin(plugin)
+        .with_zone(&name)
+}
+
+/// Returns the subject of the problems of a name or zone: the name without its final dot.
+pub(super) fn subject(name: &Name) -> String {
+    match name.is_root() {
+        true => name.to_string(),
+        false => name.to_string().trim_end_matches('.').to_owned(),
+    }
+}
+
+/// Returns the subject of the problem that a member has with a zone.
+pub(super) fn member_subject(apex: &Name, member: &str) -> String {
+    format!("{} on {member}", subject(apex))
+}
+
+fn unsigned(apex: &Name) -> Problem {
+    let zone = subject(apex);
+    Problem::new(
+        CANNOT_SIGN,
+        &*zone,
+        format!("The zone {zone} cannot be signed."),
+    )
+    .with_plugin("dnssec")
+    .with_zone(apex)
+}

@@ -1,0 +1,230 @@
+//! Checks that secondaries fetch the versions that they acknowledge.
+//!
+//! A secondary acknowledges NOTIFY before it transfers the zone (RFC 1996 §4.7), and the transfer
+//! may fail without ever reaching this server. Only the secondary's SOA shows that.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::time::Duration;
+
+use portolan_proto::{Name, Rcode};
+use portolan_zone::is_newer;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use crate::clock::now;
+use crate::{Failure, Primary, Secondary};
+
+/// How long a secondary has to fetch a version.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// The shortest pause between two checks of a stale secondary. It doubles up to [`LAST_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+
+const LAST_PAUSE: Duration = Duration::from_secs(60);
+
+/// The most SOA queries at a time.
+const MAX_QUERIES: usize = 16;
+
+/// A zone and the number of a secondary.
+type Key = (Name, usize);
+
+/// The pending checks of all secondaries.
+#[derive(Debug, Default)]
+pub(crate) struct LagChecks {
+    checks: BTreeMap<Key, Check>,
+    queries: JoinSet<(Key, Result<u32, Failure>)>,
+}
+
+/// What a check has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lag {
+    /// The secondary is up to date, or does not tell.
+    None,
+    /// The secondary has acknowledged `expected`, and has an older serial or no zone.
+    Stale { expected: u32, found: Option<u32> },
+}
+
+#[derive(Debug)]
+struct Check {
+    /// When to query the secondary; `None` while the query is running.
+    due: Option<Instant>,
+    /// The oldest acknowledged serial that has not been seen on the secondary.
+    expected: u32,
+    /// The newest acknowledged serial.
+    latest: u32,
+    /// The last pause, if the secondary is stale.
+    pause: Option<Duration>,
+}
+
+// === impl LagChecks ===
+
+impl LagChecks {
+    /// Schedules a check. A later version does not postpone it, or a zone that keeps changing
+    /// would never be checked.
+    pub(crate) fn acknowledged(&mut self, key: Key, serial: u32, now: Instant) {
+        let check = self
+            .checks
+            .entry(key)
+            .or_insert_with(|| Check::new(serial, now));
+        check.latest = serial;
+    }
+
+    /// Drops the checks of the zones that `is_served` rejects.
+    pub(crate) fn retain(&mut self, is_served: impl Fn(&Name) -> bool) {
+        self.checks.retain(|(apex, _), _| is_served(apex));
+    }
+
+    /// Runs the checks until one has a result. This is cancel safe.
+    pub(crate) async fn next(&mut self, secondaries: &[Secondary]) -> (Key, Lag) {
+        loop {
+            let due = self.start_due(secondaries);
+            tokio::select! {
+                Some(Ok((key, answer))) = self.queries.join_next() => {
+                    if let Some(lag) = self.answered(&key, &answer, now()) {
+                        return (key, lag);
+                    }
+                }
+                () = async {
+                    match due {
+                        Some(due) => sleep_until(due).await,
+                        None => pending().await,
+                    }
+                } => {}
+            }
+        }
+    }
+
+    /// Starts the queries that are due, and returns when the next one can start.
+    fn start_due(&mut self, secondaries: &[Secondary]) -> Option<Instant> {
+        let now = now();
+        for (key, check) in &mut self.checks {
+            if self.queries.len() >= MAX_QUERIES {
+                return None;
+            }
+            if check.due.take_if(|due| *due <= now).is_some()
+                && let Some(secondary) = secondaries.get(key.1)
+            {
+                let (key, server) = (key.clone(), secondary.server);
+                let peer = Primary {
+                    server,
+                    key: secondary.key.clone(),
+                };
+                self.queries.spawn(async move {
+                    let answer = peer.serial(&key.0).await;
+                    (key, answer)
+                });
+            }
+        }
+        self.checks.values().filter_map(|check| check.due).min()
+    }
+
+    /// Takes the answer to a check, and returns what it shows, if anything.
+    fn answered(&mut self, key: &Key, answer: &Result<u32, Failure>, now: Instant) -> Option<Lag> {
+        let check = self.checks.get_mut(key)?;
+        let expected = check.expected;
+        let lag = match *answer {
+            Ok(found) if is_newer(expected, found) => Some(Lag::Stale {
+                expected,
+                found: Some(found),
+            }),
+            Err(Failure::NoZone(Rcode::SERVFAIL)) => Some(Lag::Stale {
+                expected,
+                found: None,
+            }),
+            // A stale secondary that is restarting has not caught up by that.
+            Err(Failure::Io(_) | Failure::Late(_)) if check.pause.is_some() => None,
+            // Anything else may be a secondary that does not allow queries from this host.
+            _ => Some(Lag::None),
+        };
+        if lag != Some(Lag::None) {
+            let pause = check
+                .pause
+                .map_or(FIRST_PAUSE, |pause| (pause * 2).min(LAST_PAUSE));
+            (check.due, check.pause) = (Some(now + pause), Some(pause));
+        } else if check.latest == expected {
+            self.checks.remove(key);
+        } else {
+            *check = Check::new(check.latest, now);
+        }
+        lag
+    }
+}
+
+// === impl Check ===
+
+impl Check {
+    fn new(serial: u32, now: Instant) -> Self {
+        Self {
+            due: Some(now + GRACE),
+            expected: serial,
+            latest: serial,
+            pause: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key() -> Key {
+        ("example.org".parse().unwrap(), 0)
+    }
+
+    #[test]
+    fn a_secondary_that_trails_a_changing_zone_is_not_stale() {
+        let (mut checks, start) = (LagChecks::default(), now());
+        checks.acknowledged(key(), 1, start);
+        checks.acknowledged(key(), 9, start + GRACE);
+        assert_eq!(checks.checks[&key()].due, Some(start + GRACE));
+        assert_eq!(
+            checks.answered(&key(), &Ok(8), start + GRACE),
+            Some(Lag::None)
+        );
+        let stale = Lag::Stale {
+            expected: 9,
+            found: Some(8),
+        };
+        assert_eq!(
+            checks.answered(&key(), &Ok(8), start + GRACE * 2),
+            Some(stale)
+        );
+        assert_eq!(
+            checks.answered(&key(), &Ok(9), start + GRACE * 3),
+            Some(Lag::None)
+        );
+        assert!(checks.checks.is_empty());
+    }
+
+    #[test]
+    fn a_secondary_that_does_not_tell_its_serial_is_not_stale() {
+        for failure in [Failure::NoZone(Rcode::REFUSED), Failure::Late(GRACE)] {
+            let mut checks = LagChecks::default();
+            checks.acknowledged(key(), 1, now());
+            assert_eq!(
+                checks.answered(&key(), &Err(failure), now()),
+                Some(Lag::None)
+            );
+        }
+    }
+
+    #[test]
+    fn silence_does_not_end_staleness() {
+        let mut checks = LagChecks::default();
+        checks.acknowledged(key(), 1, now());
+        let lag = checks.answered(&key(), &Err(Failure::NoZone(Rcode::SERVFAIL)), now());
+        assert_eq!(
+            lag,
+            Some(Lag::Stale {
+                expected: 1,
+                found: None
+            })
+        );
+        assert_eq!(
+            checks.answered(&key(), &Err(Failure::Late(GRACE)), now()),
+            None
+        );
+        assert!(checks.checks[&key()].due.is_some());
+    }
+}

@@ -1,0 +1,292 @@
+//! The problems of copies, and of the secondaries of this server's zones.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use portolan_problems::{Kind, Problem};
+use portolan_proto::{Name, Rcode};
+use portolan_tsig::Unverified;
+use portolan_zone::Broken;
+
+use crate::store::StoreError;
+use crate::{Failure, Secondary};
+
+pub(crate) const ZONE_MISSING: Kind = Kind::critical("zone_missing");
+pub(crate) const ZONE_STALE: Kind = Kind::warning("zone_stale");
+pub(crate) const PRIMARY_FAILS: Kind = Kind::warning("primary_fails");
+pub(crate) const STORE_FAILS: Kind = Kind::warning("store_fails");
+pub(crate) const NOTIFY_FAILS: Kind = Kind::warning("notify_fails");
+pub(crate) const SECONDARY_STALE: Kind = Kind::warning("secondary_stale");
+
+/// Why a copy could not be refreshed from some primaries.
+#[derive(Clone, Debug)]
+pub(crate) struct RefreshError {
+    /// What each primary did.
+    pub(crate) cause: String,
+    /// How to fix the first of them.
+    remedy: String,
+}
+
+/// Why a secondary has not acknowledged a NOTIFY.
+#[derive(Clone, Debug)]
+pub(crate) enum NotifyError {
+    Unsent(String),
+    Silent,
+    Unverified(Unverified),
+    Refused(Rcode),
+}
+
+// === impl RefreshError ===
+
+impl RefreshError {
+    /// Describes the failures of primaries, if there are any.
+    pub(crate) fn of(failures: &[(SocketAddr, Failure)]) -> Option<Self> {
+        let (server, first) = failures.first()?;
+        let causes = failures
+            .iter()
+            .map(|(server, error)| format!("{server}: {error}"));
+        Some(Self {
+            cause: causes.collect::<Vec<_>>().join("; "),
+            remedy: primary_remedy(*server, first),
+        })
+    }
+
+    /// Describes primaries that all have a lower serial than the copy.
+    pub(crate) fn serial_went_back(copy: u32) -> Self {
+        Self {
+            cause: format!("the serial on the primary is lower than {copy}, that of the copy"),
+            remedy: format!("Raise the serial on the primary above {copy}."),
+        }
+    }
+}
+
+// === impl NotifyError ===
+
+impl fmt::Display for NotifyError {
+    /// Writes the rest of a sentence about the secondary.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unsent(error) => write!(f, "cannot be sent to: {error}"),
+            Self::Silent => f.write_str("does not answer"),
+            Self::Unverified(error) => write!(f, "gives no valid answer: {error}"),
+            Self::Refused(rcode) => write!(f, "answers {rcode}"),
+        }
+    }
+}
+
+/// Describes a zone whose first transfer has neither ended nor failed.
+pub(crate) fn zone_loading(apex: &Name) -> Problem {
+    of_copy(ZONE_MISSING, apex, "is not loaded")
+        .with_detail("Its first transfer has not finished. Queries for the zone get SERVFAIL.")
+        .with_remedy("Wait if the zone is large. Otherwise, check that its primary is reachable.")
+}
+
+/// Describes a zone that has never been transferred.
+pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
+    of_copy(ZONE_MISSING, apex, "is not loaded")
+        .with_detail(format!(
+            "Queries for it get SERVFAIL. The transfer fails: {}.",
+            error.cause
+        ))
+        .with_remedy(&*error.remedy)
+}
+
+/// Describes an expired copy, with the reason for the last failed refresh if there was one.
+pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem {
+    let problem = of_copy(ZONE_MISSING, apex, "has expired");
+    match error {
+        Some(error) => problem
+            .with_detail(format!(
+                "Queries for it get SERVFAIL. The refresh fails: {}.",
+                error.cause
+            ))
+            .with_remedy(&*error.remedy),
+        None => problem
+            .with_detail("Queries for it get SERVFAIL until a primary confirms the copy.")
+            .with_remedy("Check that its primary is running and reachable."),
+    }
+}
+
+/// Describes a copy that is served although it cannot be refreshed.
+pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
+    of_copy(ZONE_STALE, apex, "cannot be refreshed")
+        .with_detail(format!(
+            "The last copy is served, and may be out of date: {}.",
+            error.cause
+        ))
+        .with_remedy(format!(
+            "{} The next attempt follows a NOTIFY, or the retry time of the zone's SOA.",
+            error.remedy
+        ))
+}
+
+/// Describes primaries that fail while another one works.
+pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
+    of_copy(PRIMARY_FAILS, apex, "has a primary that fails")
+        .with_detail(format!(
+            "Another primary keeps the copy up to date. {}.",
+            error.cause
+        ))
+        .with_remedy(&*error.remedy)
+}
+
+/// Describes a stored copy that cannot be used.
+pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> Problem {
+    let remedy = match error {
+        StoreError::Io(error) => store_remedy(error),
+        _ => "Make sure that the zone can be transferred, which replaces the file.",
+    };
+    of_store(apex, file, "cannot be read")
+        .with_detail(format!("{}: {error}.", file.display()))
+        .with_remedy(remedy)
+}
+
+/// Describes a copy that cannot be stored.
+pub(crate) fn store_unwritable(apex: &Name, file: &Path, error: &io::Error) -> Problem {
+    let consequence = "After a restart, the current copy is not served until a primary answers.";
+    of_store(apex, file, "cannot be written")
+        .with_detail(format!("{}: {error}. {consequence}", file.display()))
+        .with_remedy(store_remedy(error))
+}
+
+/// Describes a secondary that does not acknowledge NOTIFY.
+pub(crate) fn notify_fails(apex: &Name, secondary: &Secondary, error: &NotifyError) -> Problem {
+    let remedy = match error {
+        NotifyError::Unsent(_) if secondary.source.is_some() => {
+            "Check that this host has the 'source' address, and a route to the secondary."
+        }
+        NotifyError::Unsent(_) => "Check that this host has a route to the secondary.",
+        NotifyError::Silent => {
+            "Check that the secondary is running, and that its port is reachable over UDP."
+        }
+        NotifyError::Unverified(error) => key_remedy(error),
+        NotifyError::Refused(_) => {
+            "Configure the zone on the secondary, and name this server as its primary: by the \
+             address that NOTIFY comes from, and with the key if there is one."
+        }
+    };
+    let (server, zone) = (secondary.server, zone_subject(apex));
+    let title = format!("{} does not take NOTIFY for {zone}.", short(server));
+    of_secondary(NOTIFY_FAILS, apex, server, title)
+        .with_detail(format!(
+            "It {error}. It only sees changes when it checks for them by itself."
+        ))
+        .with_remedy(remedy)
+}
+
+/// Describes a secondary that has acknowledged the version `expected`, and has `found` or none.
+pub(crate) fn secondary_stale(
+    apex: &Name,
+    server: SocketAddr,
+    expected: u32,
+    found: Option<u32>,
+) -> Problem {
+    let title = format!(
+        "{} does not have the current version of {}.",
+        short(server),
+        zone_subject(apex)
+    );
+    let found = found.map_or_else(
+        || "answers SERVFAIL".to_owned(),
+        |serial| format!("still serves {serial}"),
+    );
+    of_secondary(SECONDARY_STALE, apex, server, title)
+        .with_detail(format!(
+            "It acknowledged NOTIFY for serial {expected}, but {found}."
+        ))
+        .with_remedy(
+            "Look for failed transfers in its log. It has to reach this server's port over TCP, \
+             from an address that 'to' lists, and with the key if there is one.",
+        )
+}
+
+/// Returns the subject of the problems of a copy: its name without the final dot.
+pub(crate) fn zone_subject(apex: &Name) -> String {
+    match apex.is_root() {
+        true => apex.to_string(),
+        false => apex.to_string().trim_end_matches('.').to_owned(),
+    }
+}
+
+/// Returns the subject of the problems that a secondary has with a zone.
+pub(crate) fn secondary_subject(apex: &Name, server: SocketAddr) -> String {
+    format!("{} at {server}", zone_subject(apex))
+}
+
+fn of_copy(kind: Kind, apex: &Name, predicate: &str) -> Problem {
+    let zone = zone_subject(apex);
+    let title = format!("The zone {zone} {predicate}.");
+    Problem::new(kind, zone, title)
+        .with_plugin("secondary")
+        .with_zone(apex)
+}
+
+fn of_store(apex: &Name, file: &Path, predicate: &str) -> Problem {
+    let title = format!("The stored copy of {} {predicate}.", zone_subject(apex));
+    Problem::new(STORE_FAILS, file.to_string_lossy(), title)
+        .with_plugin("secondary")
+        .with_zone(apex)
+}
+
+fn of_secondary(kind: Kind, apex: &Name, server: SocketAddr, title: String) -> Problem {
+    Problem::new(kind, secondary_subject(apex, server), title)
+        .with_plugin("transfer")
+        .with_zone(apex)
+}
+
+fn primary_remedy(server: SocketAddr, failure: &Failure) -> String {
+    match failure {
+        Failure::Io(_) | Failure::Late(_) => {
+            format!("Check that {server} is running, and reachable over UDP and TCP.")
+        }
+        Failure::Unverified(error) => key_remedy(error).to_owned(),
+        Failure::NoZone(_) => {
+            format!("Check that {server} has loaded the zone, and allows queries from this host.")
+        }
+        Failure::Broken(Broken::Refused(Rcode::SERVFAIL)) => {
+            format!("Check in the log of {server} why it cannot send the zone.")
+        }
+        Failure::Broken(Broken::Refused(_)) => format!(
+            "Allow this host to transfer the zone on {server}. If that needs a key, name the key \
+             in 'transfer from'."
+        ),
+        Failure::Broken(Broken::TooLarge) => {
+            "Split the zone, or forward its queries instead.".to_owned()
+        }
+        Failure::Broken(_) | Failure::Message(_) => {
+            format!("Check the zone on {server}, for example with dig AXFR.")
+        }
+    }
+}
+
+fn key_remedy(error: &Unverified) -> &'static str {
+    match error {
+        Unverified::Time => "Synchronize the clocks of both servers.",
+        _ => "Give both servers the same TSIG key, with the same name, algorithm and secret.",
+    }
+}
+
+fn store_remedy(error: &io::Error) -> &'static str {
+    match error.kind() {
+        ErrorKind::PermissionDenied => {
+            "Give the 'store' directory and its files to the user that the server runs as."
+        }
+        ErrorKind::ReadOnlyFilesystem => {
+            "Put 'store' on a writable file system. In a container, mount a volume there."
+        }
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            "Free some space on the file system of 'store'."
+        }
+        _ => "Check that 'store' names a directory that the server can write to.",
+    }
+}
+
+/// Returns an address without its port if that is 53.
+fn short(server: SocketAddr) -> String {
+    match server.port() {
+        53 => server.ip().to_string(),
+        _ => server.to_string(),
+    }
+}
