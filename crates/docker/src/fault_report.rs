@@ -35,32 +35,39 @@ struct Lines<'a> {
 impl FaultReport {
     /// Raises the faults that are new, and clears those that are gone.
     pub(crate) fn update(&mut self, faults: BTreeSet<Fault>, endpoint: &str, metrics: &Families) {
-        for gone in self.raised.difference(&faults) {
-            let problem = problems::of_fault(gone, endpoint);
-            self.reporter.clear(problem.kind, &problem.subject);
+        let describe = |fault| (fault, problems::of_fault(fault, endpoint));
+        let new: Vec<_> = faults.difference(&self.raised).map(describe).collect();
+        // A problem whose text stays the same is updated in place, and so is not logged again.
+        let texts: BTreeSet<_> = new
+            .iter()
+            .map(|(_, it)| (&it.subject, &it.detail))
+            .collect();
+        for (_, gone) in self.raised.difference(&faults).map(describe) {
+            if !texts.contains(&(&gone.subject, &gone.detail)) {
+                self.reporter.clear(gone.kind, &gone.subject);
+            }
         }
-        for fault in faults.difference(&self.raised) {
-            self.reporter
-                .raise_with(problems::of_fault(fault, endpoint), |problem| {
-                    if self.logged.len() >= MAX_LOGGED {
-                        self.logged.clear();
+        for (fault, problem) in new {
+            self.reporter.raise_with(problem, |problem| {
+                if self.logged.len() >= MAX_LOGGED {
+                    self.logged.clear();
+                }
+                let may_repeat = matches!(
+                    fault,
+                    Fault::Labels {
+                        kind: Kind::Container,
+                        ..
+                    } | Fault::Address { .. }
+                );
+                if !may_repeat || self.logged.insert(fault.clone()) {
+                    Lines {
+                        endpoint,
+                        problem,
+                        metrics,
                     }
-                    let may_repeat = matches!(
-                        fault,
-                        Fault::Labels {
-                            kind: Kind::Container,
-                            ..
-                        } | Fault::Address { .. }
-                    );
-                    if !may_repeat || self.logged.insert(fault.clone()) {
-                        Lines {
-                            endpoint,
-                            problem,
-                            metrics,
-                        }
-                        .write(fault);
-                    }
-                });
+                    .write(fault);
+                }
+            });
         }
         self.raised = faults;
     }
@@ -126,13 +133,16 @@ impl Lines<'_> {
                     shown(other)
                 ),
             ),
-            Fault::TooMany { kind, name } => self.warn(
-                None,
-                &format!(
-                    "too many {kind}s, ignoring {} and those after it",
-                    shown(name)
-                ),
-            ),
+            Fault::TooMany { kind, name } => {
+                let name = shown(name);
+                let message = match kind {
+                    Kind::Container => format!("too many containers, ignoring {name}"),
+                    Kind::Service => {
+                        format!("too many services, ignoring {name} and those after it")
+                    }
+                };
+                self.warn(None, &message);
+            }
         }
     }
 
