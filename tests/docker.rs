@@ -30,6 +30,7 @@ mod podman;
 mod privileges;
 mod project;
 mod proxy;
+mod published_ports;
 mod remote;
 mod requests;
 mod restart;

@@ -36,7 +36,11 @@ services:
       # Others reach this member by its host's address, not by the container's.
       CLUSTER_ADVERTISE_ADDR: ${HOSTIP}
     ports:
-      - "54:54/udp"
+      # UDP is published per address, or other containers on this host get no
+      # answers: see "Published ports" in docs/container.md. Add a line for each
+      # further address that clients query.
+      - "${HOSTIP}:54:54/udp"
+      - "127.0.0.1:54:54/udp"
       - "54:54/tcp"
       - "8080:8080"
       - "127.0.0.1:9153:9153"

@@ -27,7 +27,11 @@ services:
       # Upstream servers, separated by spaces; default: see coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
     ports:
-      - "54:54/udp"
+      # UDP is published per address, or other containers on this host get no
+      # answers: see "Published ports" in docs/container.md. Add a line for each
+      # further address that clients query.
+      - "${HOSTIP}:54:54/udp"
+      - "127.0.0.1:54:54/udp"
       - "54:54/tcp"
       - "8080:8080"               # /health
       - "127.0.0.1:9153:9153"     # /metrics; without 127.0.0.1 for a Prometheus elsewhere

@@ -2,11 +2,8 @@
 #
 # Why: a mount of a single file is a mount of that one file. When dockerd makes
 # its socket anew, the container still has the old one, which refuses connections
-# for ever. What is known stays served, new containers are not seen, and after a
-# minute the log says
-#
-#   its socket file refuses connections for long: ... restart this container,
-#   or mount the socket's directory instead
+# for ever. What is known stays served, new containers are not seen, and within a
+# minute `portolan status` and the log say that the socket may be stale.
 #
 # Through a mounted directory the new socket is seen at once, and the server,
 # which watches the directory, connects at once.
@@ -51,7 +48,11 @@ services:
       UPSTREAMS: ${UPSTREAMS:-}
       DOCKER_SOCKET: unix:///run/docker-api/docker.sock
     ports:
-      - "54:54/udp"
+      # UDP is published per address, or other containers on this host get no
+      # answers: see "Published ports" in docs/container.md. Add a line for each
+      # further address that clients query.
+      - "${HOSTIP}:54:54/udp"
+      - "127.0.0.1:54:54/udp"
       - "54:54/tcp"
       - "8080:8080"
       - "127.0.0.1:9153:9153"

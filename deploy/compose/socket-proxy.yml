@@ -43,7 +43,11 @@ services:
       DOCKER_SOCKET: tcp://socket-proxy:2375
     networks: [default, engine]
     ports:
-      - "54:54/udp"
+      # UDP is published per address, or other containers on this host get no
+      # answers: see "Published ports" in docs/container.md. Add a line for each
+      # further address that clients query.
+      - "${HOSTIP}:54:54/udp"
+      - "127.0.0.1:54:54/udp"
       - "54:54/tcp"
       - "8080:8080"
       - "127.0.0.1:9153:9153"

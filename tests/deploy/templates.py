@@ -141,21 +141,18 @@ def casaos():
 def home_assistant():
     """A local add-on, which the Supervisor builds from its Dockerfile."""
     app = yaml.safe_load((TEMPLATES / "home-assistant/config.yaml").read_text())
-    ports = app["ports"]
-    check(list(ports), [r"\d+/(tcp|udp)"])
     check(app, {
         "name": TEXT, "slug": r"[\w.-]+", "version": r"[\d.]+", "description": TEXT, "url": URL,
         "arch": ["aarch64|amd64"], "startup": "initialize|system|services|application|once", "init": bool,
-        "webui": r"http://\[HOST\]:\[PORT:\d+\]/", "ports": dict.fromkeys(ports, int),
-        "ports_description": dict.fromkeys(ports, TEXT),
+        "webui": r"http://\[HOST\]:\[PORT:\d+\]/", "host_network": bool,
         "map": [{"type": "addon_config", "read_only": bool, "path": PATH}],
     })
     name = f"local_{app['slug']}"
     return {
         "image": name, "command": [], "environment": {},
-        "options": [f"--init={app['init']}", *(f"--publish={outer}:{inner}" for inner, outer in ports.items())],
+        "options": [f"--init={app['init']}", f"--network={'host' if app['host_network'] else 'bridge'}"],
         "mounts": [mount(f"/addon_configs/{name}", item["path"], item["read_only"]) for item in app["map"]],
-        "console": ports[f"{port_in(app['webui'])}/tcp"],
+        "console": port_in(app["webui"]),
     }
 
 
