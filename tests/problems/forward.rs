@@ -1,1 +1,332 @@
-//! Problems of forward.
+//! Upstreams that fail, upstreams that are not there yet, and clients that are refused.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
+use portolan_proto::{Rcode, Rtype};
+use portolan_testkit::client::Client;
+use portolan_testkit::process::{Signal, free_port, wait_for};
+use portolan_testkit::tls::{Authority, Identity, TlsFront, Validity};
+use portolan_testkit::upstream::{Action, Received, Reply};
+use tokio::runtime::Runtime;
+
+use super::{await_cleared, await_raised};
+use crate::cli::site::{Site, ensure_rcode};
+use crate::console::lists::told;
+use crate::dns::upstream::Upstream;
+use crate::support::needs;
+
+const ANSWER: [u8; 4] = [192, 0, 2, 1];
+
+#[test]
+fn an_upstream_that_answers_only_errors_is_a_problem_until_it_recovers() -> anyhow::Result<()> {
+    for (rcode, remedy) in [
+        (Rcode::REFUSED, "access-control"),
+        (Rcode::SERVFAIL, "Check the log"),
+    ] {
+        let (upstream, is_broken) = breakable(rcode)?;
+        let site = start(&format!("forward . {}", upstream.addr()))?;
+        site.ports.await_address("before.example.org", ANSWER)?;
+        is_broken.store(true, Ordering::Relaxed);
+        site.ports.address("www.example.org")?;
+        await_raised(&site, "no_upstream", remedy)?;
+        ensure_down(&site, 1)?;
+        let list = told(&site, "upstreams")?.to_string();
+        ensure!(list.contains(&format!("answers {rcode}")), "{list}");
+
+        is_broken.store(false, Ordering::Relaxed);
+        await_cleared(&site, "no_upstream")?;
+        ensure_down(&site, 0)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn one_broken_domain_does_not_condemn_an_upstream_but_many_do() -> anyhow::Result<()> {
+    let upstream = Upstream::start(|query| match query.qname.to_string().contains("broken") {
+        true => Reply::to(query).rcode(Rcode::SERVFAIL).send(),
+        false => answer(query),
+    })?;
+    let site = start(&format!("forward . {}", upstream.addr()))?;
+    let controls = || upstream.queries().iter().filter(|it| it.is_probe()).count();
+    // The second control query shows that the result of the first has been taken in.
+    for round in 1..=2 {
+        for number in 0..20 {
+            site.ports
+                .address(&format!("n{number}.r{round}.broken.example"))?;
+        }
+        wait_for(|| (controls() >= round).then_some(())).context("no control query")?;
+    }
+    ensure_down(&site, 0)?;
+    ensure!(site.count("upstream is down") == 0, "{}", site.output());
+
+    for number in 0..5 {
+        site.ports.address(&format!("broken{number}.example"))?;
+    }
+    await_raised(&site, "no_upstream", "answers SERVFAIL")?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+    await_cleared(&site, "no_upstream")
+}
+
+#[test]
+fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
+    let (gone, good) = (unused_address(), Upstream::answering(60)?);
+    let site = start(&format!(
+        "forward . {gone} {} {{\n policy sequential\n}}",
+        good.addr()
+    ))?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+    await_raised(&site, "upstream_fails", &format!("listens at {gone}"))?;
+    ensure_down(&site, 1)?;
+    let _back = Upstream::start_at(gone, answer)?;
+    await_cleared(&site, "upstream_fails")?;
+    site.await_count("upstream is up again", 1)?;
+    ensure_down(&site, 0)
+}
+
+#[test]
+fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Result<()> {
+    let (gone, good) = (unused_address(), Upstream::answering(60)?);
+    let site = start(&format!(
+        "forward corp.example {gone}\nforward . {}",
+        good.addr()
+    ))?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+    site.ports.address("www.corp.example")?;
+    await_raised(
+        &site,
+        "no_upstream",
+        "No upstream answers for corp.example.",
+    )?;
+    let _back = Upstream::start_at(gone, answer)?;
+    await_cleared(&site, "no_upstream")
+}
+
+#[test]
+fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
+    const NAME: &str = "dns.example.org";
+    let (runtime, authority) = (Runtime::new()?, Authority::new()?);
+    let upstream = Upstream::answering(60)?;
+    for (identity, remedy) in [
+        (
+            authority.issue(&[NAME], Validity::Future)?,
+            "clock is probably behind",
+        ),
+        (
+            authority.issue(&[NAME], Validity::Expired)?,
+            "has to be renewed",
+        ),
+        (
+            authority.issue(&["other.example"], Validity::Current)?,
+            "Set tls_servername",
+        ),
+        (Identity::self_signed(&[NAME])?, "private CA"),
+    ] {
+        let front = runtime.block_on(TlsFront::start(&identity, upstream.addr()))?;
+        let lines = format!(
+            "forward . tls://{} {{\n tls ca.pem\n tls_servername {NAME}\n}}",
+            front.addr()
+        );
+        let site = Site::start_with(&corefile(&lines), |launch, _| {
+            launch.file("ca.pem", authority.pem())
+        })?;
+        site.ports.address("www.example.org")?;
+        await_raised(&site, "no_upstream", remedy)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow::Result<()> {
+    let (resolver, upstream) = (unused_address(), Upstream::answering(60)?);
+    let port = upstream.addr().port();
+    let site = start(&format!(
+        "hosts {{\n 192.0.2.7 nas.example.org\n fallthrough\n}}\n\
+         forward . dns.invalid:{port} {{\n resolver {resolver}\n}}"
+    ))?;
+    site.ports
+        .await_address("nas.example.org", [192, 0, 2, 7])?;
+    await_raised(&site, "upstream_unresolved", "dns.invalid")?;
+    await_raised(&site, "no_upstream", "does not resolve")?;
+    ensure_down(&site, 1)?;
+
+    let resolver = Upstream::start_at(resolver, loopback)?;
+    await_cleared(&site, "upstream_unresolved")?;
+    await_cleared(&site, "no_upstream")?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+
+    drop(resolver);
+    reload(&site)?;
+    ensure!(site.ports.address("next.example.org")? == Some(ANSWER.into()));
+    Ok(())
+}
+
+#[test]
+fn the_other_upstreams_of_the_block_look_up_a_name() -> anyhow::Result<()> {
+    let (named, other) = (Upstream::answering(60)?, Upstream::start(loopback)?);
+    let port = named.addr().port();
+    let site = start(&format!(
+        "forward corp.example dns.invalid:{port}\nforward . {}",
+        other.addr()
+    ))?;
+    site.ports.await_address("www.corp.example", ANSWER)
+}
+
+#[test]
+fn a_file_of_upstreams_may_be_missing_or_empty_at_the_start() -> anyhow::Result<()> {
+    let site = start("forward . ./resolv.conf")?;
+    let path = site.process.directory().join("resolv.conf");
+    await_raised(&site, "bad_upstream_file", "Create ./resolv.conf")?;
+    await_raised(&site, "no_upstream", "cannot be read")?;
+    fs::write(&path, "nameserver router\n")?;
+    await_raised(&site, "bad_upstream_file", "Add a nameserver line")?;
+    await_raised(&site, "bad_upstream_lines", "resolv.conf:1")?;
+    fs::write(&path, "nameserver 127.0.0.99\n")?;
+    await_cleared(&site, "bad_upstream_file")?;
+    await_cleared(&site, "bad_upstream_lines")?;
+    await_cleared(&site, "no_upstream")?;
+    ensure!(
+        told(&site, "upstreams")?
+            .to_string()
+            .contains("127.0.0.99:53")
+    );
+    Ok(())
+}
+
+#[test]
+fn a_loop_is_a_problem_until_the_upstream_is_replaced() -> anyhow::Result<()> {
+    let site = start("forward . 127.0.0.1:@dns")?;
+    site.ports.address("www.example.org")?;
+    await_raised(&site, "loop", "sends queries back")?;
+    site.rewrite(&corefile("whoami"))?;
+    reload(&site)?;
+    await_cleared(&site, "loop")
+}
+
+#[test]
+fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Result<()> {
+    if !needs(&["prlimit"]) {
+        return Ok(());
+    }
+    let upstream = Upstream::answering(60)?;
+    let site = start(&format!("forward . {}", upstream.addr()))?;
+    let limit = |files: u32| {
+        let arguments = [
+            format!("--pid={}", site.process.pid()),
+            format!("--nofile={files}:"),
+        ];
+        let status = Command::new("prlimit").args(arguments).status()?;
+        ensure!(status.success(), "prlimit: {status}");
+        Ok(())
+    };
+    limit(3)?;
+    site.ports.address("www.example.org")?;
+    site.await_count("no socket for queries", 1)?;
+    let _waiting = std::net::TcpStream::connect(site.ports.server())?;
+    site.await_count("Cannot accept connections", 1)?;
+    limit(1024)?;
+    await_raised(&site, "listener_failed", "limit of open files")?;
+    await_raised(&site, "no_sockets", "limit of open files")?;
+    await_cleared(&site, "listener_failed")?;
+    let recovered = wait_for(|| {
+        site.ports
+            .address(&format!("n{}.example.org", upstream.count()))
+            .ok()?;
+        (!told(&site, "status")
+            .ok()?
+            .to_string()
+            .contains("no_sockets"))
+        .then_some(())
+    });
+    recovered.context("sockets are still missing")?;
+    await_cleared(&site, "no_sockets")
+}
+
+#[test]
+fn refused_clients_are_a_warning_only_while_no_other_is_served() -> anyhow::Result<()> {
+    let upstream = Upstream::answering(60)?;
+    let forward = |allowed: &str| {
+        format!(
+            "bind ::1\nforward . {} {{\n allow_from {allowed}\n}}",
+            upstream.addr()
+        )
+    };
+    let site = start(&forward("::1/128"))?;
+    let response = site
+        .ports
+        .client()
+        .query("www.example.org", RecordType::A)?;
+    ensure_rcode(&response, ResponseCode::Refused)?;
+    await_raised(&site, "all_clients_refused", "allow_from 127.0.0.1/32")?;
+
+    let allowed = Client::udp(format!("[::1]:{}", site.ports.dns).parse()?);
+    ensure_rcode(
+        &allowed.query("www.example.org", RecordType::A)?,
+        ResponseCode::NoError,
+    )?;
+    await_cleared(&site, "all_clients_refused")?;
+    await_raised(&site, "client_refused", "127.0.0.1")?;
+    ensure!(told(&site, "status")?["state"] == "healthy");
+
+    site.rewrite(&corefile(&forward("127.0.0.1/32")))?;
+    reload(&site)?;
+    await_cleared(&site, "client_refused")
+}
+
+/// Returns a Corefile with one block on loopback that has these lines.
+pub(super) fn corefile(lines: &str) -> String {
+    format!(".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n{lines}\n}}\n")
+}
+
+/// Reloads the Corefile, and waits until that is done.
+pub(super) fn reload(site: &Site) -> anyhow::Result<()> {
+    let before = site.count("Reloading complete");
+    site.process.signal(Signal::SIGUSR1)?;
+    site.await_count("Reloading complete", before + 1)
+}
+
+fn start(lines: &str) -> anyhow::Result<Site> {
+    Site::start(&corefile(lines))
+}
+
+fn ensure_down(site: &Site, count: usize) -> anyhow::Result<()> {
+    let status = told(site, "status")?;
+    ensure!(status["upstreams_down"] == count, "{status:#}");
+    Ok(())
+}
+
+fn unused_address() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], free_port()))
+}
+
+/// Starts an upstream that answers everything with `rcode` while the flag is set.
+fn breakable(rcode: Rcode) -> anyhow::Result<(Upstream, Arc<AtomicBool>)> {
+    let is_broken = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&is_broken);
+    let upstream = Upstream::start(move |query| match flag.load(Ordering::Relaxed) {
+        true => Reply::to(query).rcode(rcode).send(),
+        false => answer(query),
+    })?;
+    Ok((upstream, is_broken))
+}
+
+fn answer(query: &Received) -> Action {
+    answer_with(query, ANSWER)
+}
+
+fn loopback(query: &Received) -> Action {
+    answer_with(query, [127, 0, 0, 1])
+}
+
+fn answer_with(query: &Received, address: [u8; 4]) -> Action {
+    match query.qtype {
+        Rtype::A => Reply::to(query).a(address, 60).send(),
+        _ => Reply::to(query).soa(60, 60).send(),
+    }
+}

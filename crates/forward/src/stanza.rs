@@ -3,15 +3,20 @@
 pub(crate) mod error;
 mod hedge;
 mod lookup;
+mod monitor;
 mod origin;
 pub(crate) mod policy;
 pub(crate) mod race;
+mod refusals;
 pub(crate) mod resolv_conf;
+pub(crate) mod upkeep;
 mod upstreams;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::Weak;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,7 +29,6 @@ use portolan_proto::Rcode;
 use portolan_proto::Section;
 use smallvec::SmallVec;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tokio_util::sync::DropGuard;
 
 use crate::Answer;
@@ -36,9 +40,10 @@ use crate::MAX_UPSTREAMS;
 use crate::Question;
 use crate::Transport;
 use crate::UpstreamState;
+use crate::problems::Outage;
 use crate::special_use::Kind;
 use crate::stanza::hedge::Hedging;
-use crate::stanza::origin::Origin;
+use crate::stanza::origin::Snapshot;
 use crate::stanza::origin::origins;
 use crate::stanza::origin::targets;
 use crate::stanza::policy::Attempt;
@@ -51,7 +56,8 @@ use crate::stanza::race::Race;
 use crate::stanza::race::TOTAL_BUDGET;
 use crate::stanza::race::is_kept_back;
 use crate::stanza::race::is_repeat;
-use crate::stanza::resolv_conf::CHECK_EVERY;
+use crate::stanza::refusals::Refusals;
+use crate::stanza::upkeep::Unstarted;
 use crate::stanza::upstreams::Upstreams;
 use crate::upstream::Upstream;
 use crate::upstream::health::Standing;
@@ -68,6 +74,14 @@ pub struct Forward {
     settings: Arc<Settings>,
     /// Zones of the server block.
     zones: Vec<Name>,
+    /// The zones that it forwards: its own, narrowed to those of the block.
+    scope: Vec<Name>,
+    /// The addresses of its host names and files.
+    origins: ArcSwap<Vec<Snapshot>>,
+    /// The host names and files that yield no address.
+    unavailable: ArcSwap<Vec<Outage>>,
+    /// The clients that it has refused.
+    refusals: Mutex<Refusals>,
     /// The upstreams as of now.
     upstreams: ArcSwap<Upstreams>,
     /// How many queries were planned, for policies that take turns.
@@ -122,8 +136,7 @@ impl Forward {
         Self::build_in(Vec::new(), config, context).await
     }
 
-    /// Builds a stanza of the server block for some zones: reads files and
-    /// resolves names of upstreams.
+    /// Builds and starts the only stanza of a server block for some zones.
     ///
     /// # Errors
     ///
@@ -133,31 +146,52 @@ impl Forward {
         config: Config,
         context: &Context,
     ) -> Result<Arc<Self>, BuildError> {
+        let unstarted = Self::prepare(zones, config, context).await?;
+        let forward = Arc::clone(&unstarted.forward);
+        Unstarted::start(vec![unstarted], &[]).await;
+        Ok(forward)
+    }
+
+    /// Builds a stanza of the server block for some zones, and reads its files. A host name or a
+    /// file that yields no address is not an error: it is retried once the stanza has started.
+    ///
+    /// # Errors
+    ///
+    /// See [`BuildError`].
+    pub async fn prepare(
+        zones: Vec<Name>,
+        config: Config,
+        context: &Context,
+    ) -> Result<Unstarted, BuildError> {
         let origins = origins(&config).await?;
         let targets = targets(&origins);
-        match targets.len() {
-            0 => return Err(BuildError::NoUpstreams),
-            1..=MAX_UPSTREAMS => {}
-            count => return Err(BuildError::TooManyUpstreams(count)),
+        if origins.is_empty() {
+            return Err(BuildError::NoUpstreams);
         }
+        let count = targets.len() + origins.iter().filter(|it| it.awaits_look_up()).count();
+        if count > MAX_UPSTREAMS {
+            return Err(BuildError::TooManyUpstreams(count));
+        }
+        let scope = scope(&config.from, &zones);
         let token = context.token.child_token();
-        let settings = Arc::new(Settings::new(&config, context, token.clone()));
+        let settings = Arc::new(Settings::new(&config, &scope, context, token.clone()));
         let upstreams = upstreams(&targets, &[], &settings, context);
         let forward = Arc::new(Self {
             config,
             settings,
             zones,
+            scope,
+            origins: ArcSwap::default(),
+            unavailable: ArcSwap::default(),
+            refusals: Mutex::default(),
             upstreams: ArcSwap::from_pointee(Upstreams::new(upstreams)),
             turn: AtomicUsize::new(0),
             concurrent: AtomicUsize::new(0),
             hedging: Arc::new(Hedging::new()),
             context: context.clone(),
-            _ending: token.clone().drop_guard(),
+            _ending: token.drop_guard(),
         });
-        let weak = Arc::downgrade(&forward);
-        let upkeep = upkeep(weak, origins, token, context.clone());
-        context.tracker.spawn(upkeep);
-        Ok(forward)
+        Ok(Unstarted { forward, origins })
     }
 
     /// Whether queries for a name are for this stanza.
@@ -199,6 +233,19 @@ impl Forward {
     /// Whether a client may use this stanza.
     pub fn allows(&self, client: IpAddr) -> bool {
         self.config.allow_from.contain(client)
+    }
+
+    /// Records that a client was refused.
+    pub fn refused(&self, client: IpAddr) {
+        // A worker does not wait for another one: the client will query again.
+        if let Ok(mut refusals) = self.refusals.try_lock() {
+            refusals.refused(client.to_canonical(), Instant::now());
+            self.settings.trouble.notify_one();
+        }
+    }
+
+    fn refusals(&self) -> MutexGuard<'_, Refusals> {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The settings that the stanza was built with.
@@ -362,14 +409,27 @@ impl Forward {
             plan.settle(attempt.upstream);
             order.extend(upstreams.get(attempt.upstream).map(|it| it.state(now)));
         }
+        order.extend(
+            self.unavailable
+                .load()
+                .iter()
+                .map(UpstreamState::unavailable),
+        );
         order
     }
 
-    /// How all upstreams stand, in the order of the configuration.
+    /// How all upstreams stand, in the order of the configuration. Host names and files that yield
+    /// no address come last.
     pub fn states(&self) -> Vec<UpstreamState> {
         let now = Instant::now();
         let upstreams = Arc::clone(self.upstreams.load().all());
-        upstreams.iter().map(|it| it.state(now)).collect()
+        let unavailable = self.unavailable.load();
+        let unavailable = unavailable.iter().map(UpstreamState::unavailable);
+        upstreams
+            .iter()
+            .map(|it| it.state(now))
+            .chain(unavailable)
+            .collect()
     }
 
     /// Whether some answers are left to the stanza that follows.
@@ -482,35 +542,17 @@ fn upstreams(
         .collect()
 }
 
-/// Follows files and host names of upstreams, and closes idle sockets, until the
-/// stanza is dropped.
-async fn upkeep(
-    forward: Weak<Forward>,
-    mut origins: Vec<Origin>,
-    token: CancellationToken,
-    context: Context,
-) {
-    loop {
-        tokio::select! {
-            () = token.cancelled() => return,
-            () = tokio::time::sleep(CHECK_EVERY) => {}
-        }
-        let mut changed = false;
-        let Some(forward) = forward.upgrade() else {
-            return;
-        };
-        for origin in &mut origins {
-            changed |= origin.check(&forward.config).await;
-        }
-        let known = Arc::clone(forward.upstreams.load().all());
-        for upstream in known.iter() {
-            upstream.transports.tidy().await;
-        }
-        if changed {
-            let now = upstreams(&targets(&origins), &known, &forward.settings, &context);
-            forward.upstreams.store(Arc::new(Upstreams::new(now)));
+/// Returns the zones that are within both those of a stanza and those of its block.
+fn scope(from: &[Name], block: &[Name]) -> Vec<Name> {
+    let mut scope = Vec::new();
+    for own in from {
+        let inner = block.iter().filter(|zone| zone.is_within(own));
+        match block.iter().any(|zone| own.is_within(zone)) || inner.clone().next().is_none() {
+            true => scope.push(own.clone()),
+            false => scope.extend(inner.cloned()),
         }
     }
+    scope
 }
 
 #[cfg(test)]
@@ -518,9 +560,12 @@ mod tests {
     use prometheus::Registry;
     use tokio_util::task::TaskTracker;
 
+    use tokio_util::sync::CancellationToken;
+
     use super::*;
     use crate::Families;
     use crate::UpstreamConfig;
+    use crate::stanza::resolv_conf::CHECK_EVERY;
 
     #[tokio::test(start_paused = true)]
     async fn upstreams_come_from_a_file_that_is_followed() {

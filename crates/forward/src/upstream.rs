@@ -2,6 +2,7 @@
 
 mod edns;
 pub(crate) mod error;
+mod evidence;
 pub(crate) mod exchange;
 mod expiring_flag;
 pub(crate) mod health;
@@ -17,12 +18,12 @@ pub(crate) mod udp;
 
 use std::sync::Arc;
 use std::sync::Weak;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_proto::Message;
+use portolan_proto::Name;
 use portolan_proto::Rcode;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -34,8 +35,8 @@ use crate::Transport;
 use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
 use crate::upstream::error::Step;
-use crate::upstream::expiring_flag::ExpiringFlag;
-use crate::upstream::health::Change;
+use crate::upstream::evidence::SharedEvidence;
+use crate::upstream::exchange::is_of_use;
 use crate::upstream::health::Health;
 use crate::upstream::health::SharedHealth;
 use crate::upstream::health::Standing;
@@ -45,6 +46,9 @@ use crate::upstream::target::Target;
 use crate::upstream::transports::SendOptions;
 use crate::upstream::transports::Transports;
 use crate::upstream::udp::Begun;
+
+/// How long a control query may take.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An upstream, and what is known of it.
 #[derive(Debug)]
@@ -63,10 +67,8 @@ pub(crate) struct Upstream {
     refusal: Notify,
     /// How many datagrams it has refused.
     refusals: AtomicU64,
-    /// Whether it was logged that there is no socket for a query.
-    is_lack_logged: AtomicBool,
-    /// Set while a forwarding loop through the upstream was logged lately.
-    is_loop_logged: ExpiringFlag,
+    /// What its answers have shown, beyond being alive.
+    pub(crate) evidence: SharedEvidence,
     /// What went wrong last.
     last_failure: LastFailure,
 }
@@ -82,8 +84,7 @@ impl Upstream {
             failure: Arc::default(),
             refusal: Notify::new(),
             refusals: AtomicU64::new(0),
-            is_lack_logged: AtomicBool::new(false),
-            is_loop_logged: ExpiringFlag::default(),
+            evidence: SharedEvidence::default(),
             last_failure: LastFailure::default(),
             transports: Transports::new(target, Arc::clone(&settings), context),
             settings,
@@ -134,17 +135,37 @@ impl Upstream {
             .exchange(question, options, begun, deadline)
             .await;
         let taken = started.elapsed();
+        let record = |cause: &Cause| {
+            // Only the first attempt of a query may reuse a socket.
+            let name = Name::from_wire(question.qname.as_wire()).ok();
+            let name = name.filter(|_| !options.new_socket);
+            self.evidence
+                .with(|it| it.failed(cause, name, started, Instant::now()));
+            self.settings.trouble.notify_one();
+        };
         match &result {
             Ok(message) => {
+                if !is_of_use(message.rcode()) {
+                    record(&Cause::Unwell(message.rcode()));
+                }
                 self.transports.metrics().answered(message.rcode(), taken);
                 self.heard(message, transport, taken);
             }
-            Err(error) if error.is_answer() => self.answered(),
-            Err(error) if error.is_local() => self.log_lack(error),
+            Err(error) if error.is_answer() => {
+                record(&error.cause);
+                self.answered();
+            }
+            Err(error) if error.is_local() => {
+                tracing::debug!(plugin = "forward", %error, "no socket for a query");
+                self.evidence
+                    .with(|it| it.lacked_socket(&error.cause, Instant::now()));
+                self.settings.trouble.notify_one();
+            }
             Err(error) => {
                 tracing::debug!(plugin = "forward", to = %self.label, %error, "exchange failed");
                 self.last_failure.note(error);
                 if transport == self.transports.transport(question) {
+                    record(&error.cause);
                     self.failed();
                     self.tell_refusal(error);
                 }
@@ -162,7 +183,9 @@ impl Upstream {
         } else {
             self.answered();
         }
-        self.is_lack_logged.store(false, Ordering::Relaxed);
+        if is_of_use(message.rcode()) {
+            self.evidence.answered(message);
+        }
     }
 
     /// Notes an answer that a lane has had, which counts for itself. Does to it
@@ -172,27 +195,59 @@ impl Upstream {
         self.heard(message, Transport::Udp, taken);
     }
 
-    /// Whether the upstream responds to a question until `deadline`. That does not
-    /// count for health.
-    pub(crate) async fn responds(&self, question: &Question, deadline: Instant) -> bool {
+    /// Sends a question of the server's own, and waits for the response until `deadline`. That does
+    /// not count for health.
+    pub(crate) async fn query(
+        &self,
+        question: &Question,
+        deadline: Instant,
+    ) -> Result<Message, ExchangeError> {
         let options = SendOptions {
             transport: self.transports.transport(question),
             new_socket: true,
             edns: self.transports.is_offered_edns(question, 0, Instant::now()),
         };
-        let exchange = self.transports.exchange(question, options, None, deadline);
-        exchange.await.is_ok()
+        self.transports
+            .exchange(question, options, None, deadline)
+            .await
+    }
+
+    /// Whether the upstream responds to a question until `deadline`. That does not
+    /// count for health.
+    pub(crate) async fn responds(&self, question: &Question, deadline: Instant) -> bool {
+        self.query(question, deadline).await.is_ok()
+    }
+
+    /// Sends control queries if they are due, to learn whether error responses are the fault of
+    /// the upstream or of the names. `max_fails 0` turns them off, as it does probes.
+    pub(crate) async fn control(&self) {
+        if self.settings.max_fails == 0
+            || !self.evidence.with(|it| it.begin_control(Instant::now()))
+        {
+            return;
+        }
+        let known_good = self.evidence.with(|it| it.known_good());
+        for question in std::iter::once(&self.settings.control).chain(&known_good) {
+            match self.query(question, Instant::now() + CONTROL_TIMEOUT).await {
+                Ok(message) if is_of_use(message.rcode()) => {
+                    return self
+                        .evidence
+                        .with(|it| it.end_control(false, Instant::now()));
+                }
+                // A lost packet proves nothing.
+                Err(error) if !error.is_answer() => return,
+                _ => {}
+            }
+        }
+        self.evidence
+            .with(|it| it.end_control(true, Instant::now()));
     }
 
     /// Notes a forwarding loop: the upstream asks this server what it is asked.
-    /// Logged once in a while.
     pub(crate) fn looped(&self) {
         self.transports.metrics().looped();
-        let now = Instant::now().into_std();
-        if !self.is_loop_logged.is_set(now) {
-            self.is_loop_logged.set(now);
-            tracing::warn!(plugin = "forward", to = %self.label, "forwarding loop: upstream asks this server what it is asked");
-        }
+        self.evidence.with(|it| it.looped(Instant::now()));
+        self.settings.trouble.notify_one();
     }
 
     /// Notes that a query failed or takes too long, and has the upstream probed.
@@ -249,8 +304,7 @@ impl Upstream {
 
     /// Notes that the upstream responded.
     fn answered(&self) {
-        let change = self.health.answered();
-        self.log(change, None);
+        self.health.answered();
     }
 
     /// Sends a probe and notes what comes of it.
@@ -277,30 +331,11 @@ impl Upstream {
             self.last_failure.note(error);
             self.tell_refusal(error);
         }
-        let change = self.health.change(|health| health.probed(result.is_ok()));
-        self.log(change, result.err().map(|error| error.cause));
-    }
-
-    /// Logs that there is no socket for a query: once until there is.
-    fn log_lack(&self, error: &ExchangeError) {
-        if self.is_lack_logged.swap(true, Ordering::Relaxed) {
-            tracing::debug!(plugin = "forward", %error, "no socket for a query");
-        } else {
-            tracing::warn!(plugin = "forward", %error, "no socket for queries");
-        }
-    }
-
-    /// Logs that the upstream went down, and why, or came back.
-    fn log(&self, change: Change, cause: Option<Cause>) {
-        match change {
-            Change::None => {}
-            Change::Down => {
-                let cause = cause.map(|cause| cause.to_string()).unwrap_or_default();
-                tracing::warn!(plugin = "forward", to = %self.label, cause, "upstream is down");
-            }
-            Change::Up => {
-                tracing::info!(plugin = "forward", to = %self.label, "upstream is up again");
-            }
+        self.health.change(|health| health.probed(result.is_ok()));
+        self.evidence
+            .with(|it| it.probed(result.is_ok(), Instant::now()));
+        if result.is_err() {
+            self.settings.trouble.notify_one();
         }
     }
 }

@@ -46,15 +46,19 @@ impl RefusedClients {
         }))
     }
 
-    /// Logs a client that was refused, unless that has been done.
+    /// Tells the stanza of a client that was refused, and logs it unless that has been done.
     pub(crate) fn log(&self, resolver: &Resolver, qname: &Qname, client: IpAddr, now: Instant) {
         // A worker does not wait for another one: the client asks again.
-        let logged = self.0.try_lock();
-        if !logged.is_ok_and(|mut logged| logged.add(client, now)) {
+        let Some(mut logged) = self.0.try_lock().ok().filter(|it| !it.is_silent) else {
             return;
-        }
-        let mut stanzas = resolver.stanzas().iter();
-        if let Some(stanza) = stanzas.find(|stanza| stanza.claims(qname)) {
+        };
+        let is_new = logged.add(client, now);
+        drop(logged);
+        let Some(stanza) = resolver.stanzas().iter().find(|it| it.claims(qname)) else {
+            return;
+        };
+        stanza.refused(client);
+        if is_new {
             let remedy = stanza.config().allow_from.remedy(client);
             tracing::info!(
                 plugin = "forward",

@@ -39,15 +39,22 @@ impl Console {
 }
 
 /// The upstreams of a configuration in its order, and where the directive of each is written.
-/// Those that several directives have are told once.
+/// Those that several directives have are told once, as failing if they fail for any.
 pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)> {
     let mut all: Vec<(UpstreamState, Option<String>)> = Vec::new();
     for block in &layout.blocks {
         let stanzas = block.resolver.iter().flat_map(|it| it.stanzas());
         for (number, stanza) in stanzas.enumerate() {
             for upstream in stanza.states() {
-                if !all.iter().any(|(it, _)| it.address == upstream.address) {
-                    all.push((upstream, block.stanza(number)));
+                match all
+                    .iter_mut()
+                    .find(|(it, _)| it.address == upstream.address)
+                {
+                    None => all.push((upstream, block.stanza(number))),
+                    Some(known) if upstream.fails() && !known.0.fails() => {
+                        *known = (upstream, block.stanza(number))
+                    }
+                    Some(_) => {}
                 }
             }
         }

@@ -66,9 +66,16 @@ pub(super) async fn resolver(
         let (zones, surroundings) = (zones.clone(), context.clone());
         let building = parts
             .queries
-            .spawn(async move { forward::Forward::build_in(zones, config, &surroundings).await });
+            .spawn(async move { forward::Forward::prepare(zones, config, &surroundings).await });
         stanzas.push(building.await?.with_context(|| place.to_string())?);
     }
+    let previous: Vec<_> = {
+        let layout = parts.at_work.load();
+        let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
+        resolvers.flat_map(|it| it.stanzas()).cloned().collect()
+    };
+    let starting = async move { forward::Unstarted::start(stanzas, &previous).await };
+    let stanzas = parts.queries.spawn(starting).await?;
     let cache = block.cache.as_ref().map(|directive| {
         let forwards = block.forward.iter();
         let key = CacheKey {

@@ -1,7 +1,5 @@
 //! Why a stanza cannot be built.
 
-use std::path::PathBuf;
-
 use portolan_transport::CertificateError;
 
 use crate::MAX_UPSTREAMS;
@@ -16,14 +14,6 @@ pub enum BuildError {
     /// There are too many upstreams.
     #[error("more than {MAX_UPSTREAMS} TOs configured: {0}")]
     TooManyUpstreams(usize),
-    /// A host name has no address.
-    #[error("failed to resolve {host}: {reason}")]
-    Resolve {
-        /// The name.
-        host: String,
-        /// Why.
-        reason: String,
-    },
     /// The name that an upstream has to prove is not valid.
     #[error("not a name that a certificate can carry: {0}")]
     ServerName(String),
@@ -36,14 +26,6 @@ pub enum BuildError {
          or name a file with 'tls'"
     )]
     NoAuthorities,
-    /// A file of upstreams cannot be read.
-    #[error("unable to read {}: {reason}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        reason: std::io::Error,
-    },
 }
 
 // === impl BuildError ===

@@ -1,11 +1,14 @@
-//! Addresses of an upstream that is given by name, looked up once.
+//! Addresses of an upstream that is given by name.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use portolan_proto::Class;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -15,6 +18,8 @@ use tokio::time::Instant;
 
 use crate::Question;
 use crate::sockets::Sockets;
+use crate::upstream::Upstream;
+use crate::upstream::error::ExchangeError;
 use crate::upstream::exchange::Link;
 use crate::upstream::udp;
 use crate::upstream::udp::UdpOptions;
@@ -23,35 +28,60 @@ use crate::upstream::udp::pool::SocketPool;
 /// How long one server may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The addresses of a host, on a port. Asks `resolver` in order until one
-/// knows some, or the system if there is no resolver. The error is a reason.
+/// The servers that are asked for a host name before the system is.
+#[derive(Default)]
+pub(crate) struct Servers {
+    /// Those of the `resolver` property, which are asked in order.
+    pub(crate) resolver: Vec<SocketAddr>,
+    /// The upstreams of each stanza of the block. Those of one stanza are asked together.
+    pub(crate) upstreams: Vec<Vec<Arc<Upstream>>>,
+}
+
+/// Returns the addresses of a host from the first source that knows any: `resolver`, the upstreams
+/// of the block, the system. The error has the reason of each.
 pub(crate) async fn addresses(
     host: &str,
-    port: u16,
-    resolver: &[SocketAddr],
-) -> Result<Vec<SocketAddr>, String> {
-    if resolver.is_empty() {
-        let found = tokio::time::timeout(2 * TIMEOUT, tokio::net::lookup_host((host, port)))
-            .await
-            .map_err(|_| "i/o timeout".to_owned())?
-            .map_err(|error| error.to_string())?;
-        return Ok(found.collect());
-    }
+    servers: impl FnOnce(&Name) -> Servers,
+) -> Result<Vec<IpAddr>, String> {
     let name: Name = host.parse().map_err(|error| format!("{error}"))?;
-    let mut reason = String::new();
-    for &server in resolver {
+    let Servers {
+        resolver,
+        mut upstreams,
+    } = servers(&name);
+    // RFC 6761 §6.3: localhost is not sent to DNS servers.
+    if name.labels().last() == Some(b"localhost") {
+        upstreams.clear();
+    }
+    let mut reasons = Vec::new();
+    for server in resolver {
         match ask(server, &name).await {
-            Ok(found) if found.is_empty() => reason = format!("{server} knows no address"),
-            Ok(found) => {
-                return Ok(found
-                    .into_iter()
-                    .map(|address| SocketAddr::new(address, port))
-                    .collect());
-            }
-            Err(error) => reason = error,
+            Ok(found) => return Ok(found),
+            Err(reason) => reasons.push(reason),
         }
     }
-    Err(reason)
+    for stanza in &upstreams {
+        let mut results: FuturesUnordered<_> =
+            stanza.iter().map(|it| ask_upstream(it, &name)).collect();
+        while let Some(result) = results.next().await {
+            match result {
+                Ok(found) => return Ok(found),
+                Err(reason) => reasons.push(reason),
+            }
+        }
+    }
+    match tokio::time::timeout(2 * TIMEOUT, tokio::net::lookup_host((host, 0))).await {
+        Ok(Ok(found)) => return Ok(found.map(|addr| addr.ip()).collect()),
+        Ok(Err(error)) => reasons.push(format!("the system's resolver: {error}")),
+        Err(_) => reasons.push("the system's resolver: i/o timeout".to_owned()),
+    }
+    Err(reasons.join("; "))
+}
+
+async fn ask_upstream(upstream: &Upstream, name: &Name) -> Result<Vec<IpAddr>, String> {
+    let deadline = Instant::now() + TIMEOUT;
+    let [v4, v6] = [Rtype::A, Rtype::AAAA].map(|qtype| Question::new(name, qtype, Class::IN));
+    let (v4, v6) = tokio::join!(upstream.query(&v4, deadline), upstream.query(&v6, deadline));
+    combine(upstream.target().addr, v4, v6)
 }
 
 /// Asks one server for the addresses of both families. One family is enough.
@@ -75,13 +105,20 @@ async fn ask(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, String> {
         udp::exchange(&pool, &v4, options, None, deadline),
         udp::exchange(&pool, &v6, options, None, deadline),
     );
-    match (v4, v6) {
-        (Err(error), Err(_)) => Err(error.to_string()),
-        (v4, v6) => Ok([v4, v6]
-            .into_iter()
-            .flatten()
-            .flat_map(|exchanged| read(&exchanged.message))
-            .collect()),
+    combine(server, v4.map(|it| it.message), v6.map(|it| it.message))
+}
+
+/// Returns the addresses in the responses for both families, or why there are none.
+fn combine(
+    server: SocketAddr,
+    v4: Result<Message, ExchangeError>,
+    v6: Result<Message, ExchangeError>,
+) -> Result<Vec<IpAddr>, String> {
+    let found: Vec<IpAddr> = v4.iter().chain(&v6).flat_map(read).collect();
+    match v4 {
+        _ if !found.is_empty() => Ok(found),
+        Ok(message) => Err(format!("{server}: no address ({})", message.rcode())),
+        Err(error) => Err(format!("{server}: {}", error.cause)),
     }
 }
 

@@ -2,8 +2,12 @@
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
+use portolan_proto::Name;
+use portolan_transport::Backoff;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -12,7 +16,10 @@ use crate::BuildError;
 use crate::Config;
 use crate::EncryptedTransport;
 use crate::UpstreamConfig;
+use crate::problems;
+use crate::problems::Outage;
 use crate::stanza::lookup;
+use crate::stanza::lookup::Servers;
 use crate::stanza::resolv_conf::Followed;
 use crate::upstream::target::Proof;
 use crate::upstream::target::Protection;
@@ -25,84 +32,201 @@ pub(crate) enum Origin {
     /// A known address.
     Fixed(Target),
     /// A host name that is looked up now and then.
-    Host {
-        /// The name.
-        host: String,
-        /// Port on each of its addresses.
-        port: u16,
-        /// Whether the upstream is asked in the clear, over TLS or over HTTPS.
-        protection: Protection,
-        /// The addresses that the name had when it last had any.
-        addrs: Vec<SocketAddr>,
-        /// When the name is looked up again.
-        due: Instant,
-    },
+    Host(Host),
     /// A file that is followed.
     File(Followed),
+}
+
+/// An upstream that is given by name.
+#[derive(Debug)]
+pub(crate) struct Host {
+    name: String,
+    port: u16,
+    protection: Protection,
+    /// The addresses that the name had when it last had any.
+    addrs: Vec<SocketAddr>,
+    /// Why the last look-up failed.
+    error: Option<String>,
+    /// When the name is looked up again.
+    due: Instant,
+    backoff: Backoff,
+}
+
+/// The addresses that a host name or a file has yielded.
+#[derive(Debug)]
+pub(crate) enum Snapshot {
+    /// Those of a host name.
+    Host(String, Vec<SocketAddr>),
+    /// Those of a file.
+    File(PathBuf, Vec<SocketAddr>),
 }
 
 /// How often host names of upstreams are looked up.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(60);
 
+/// The first delay before an origin without an address is tried again.
+const FIRST_RETRY: Duration = Duration::from_millis(250);
+
+/// The longest such delay.
+const LAST_RETRY: Duration = Duration::from_secs(3);
+
 // === impl Origin ===
 
 impl Origin {
-    /// A host name, looked up for the first time.
-    async fn host(
-        host: &str,
-        port: u16,
-        protection: Protection,
-        config: &Config,
-    ) -> Result<Self, BuildError> {
-        let addrs = lookup::addresses(host, port, &config.resolver)
-            .await
-            .map_err(|reason| BuildError::Resolve {
-                host: host.to_owned(),
-                reason,
-            })?;
-        Ok(Self::Host {
-            host: host.to_owned(),
+    /// A host name that has not been looked up yet.
+    fn host(name: &str, port: u16, protection: Protection) -> Self {
+        Self::Host(Host {
+            name: name.to_owned(),
             port,
             protection,
-            addrs,
-            due: Instant::now() + LOOK_UP_EVERY,
+            addrs: Vec::new(),
+            error: None,
+            due: Instant::now(),
+            backoff: Backoff::new(FIRST_RETRY, LAST_RETRY),
         })
     }
 
-    /// Looks up the name or reads the file again. Says whether there are other
-    /// upstreams now. A name that has no address any more keeps those it had.
-    pub(crate) async fn check(&mut self, config: &Config) -> bool {
+    /// Reads the file again, or looks up the name if that is due.
+    pub(crate) async fn check(&mut self, servers: impl FnOnce(&Name) -> Servers) {
         match self {
-            Self::Fixed(_) => false,
             Self::File(followed) => followed.check().await,
-            Self::Host {
-                host,
-                port,
-                addrs,
-                due,
-                ..
-            } => {
-                let now = Instant::now();
-                if now < *due {
-                    return false;
+            Self::Host(host) if host.due <= Instant::now() => host.look_up(servers).await,
+            Self::Host(_) | Self::Fixed(_) => {}
+        }
+    }
+
+    /// Returns when the origin wants to be checked, if that may be sooner than usual.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        match self {
+            Self::Host(host) => Some(host.due),
+            Self::File(followed) if followed.addrs.is_empty() => {
+                Some(Instant::now() + 4 * FIRST_RETRY)
+            }
+            Self::File(_) | Self::Fixed(_) => None,
+        }
+    }
+
+    /// Returns whether this is a host name without an address.
+    pub(crate) fn awaits_look_up(&self) -> bool {
+        matches!(self, Self::Host(host) if host.addrs.is_empty())
+    }
+
+    /// Returns why the origin yields no address, if it has been tried.
+    pub(crate) fn outage(&self) -> Option<Outage> {
+        match self {
+            Self::Host(host) if host.addrs.is_empty() => {
+                let (via, reason) = (host.protection.via(), host.error.as_ref()?);
+                Some(Outage::of_host(&host.name, host.port, via, reason))
+            }
+            Self::File(followed) if followed.addrs.is_empty() => followed.outage.clone(),
+            _ => None,
+        }
+    }
+
+    /// Returns the addresses of a host name or a file.
+    pub(crate) fn snapshot(&self) -> Option<Snapshot> {
+        match self {
+            Self::Fixed(_) => None,
+            Self::Host(host) => Some(Snapshot::Host(host.name.clone(), host.addrs.clone())),
+            Self::File(file) => Some(Snapshot::File(file.path.clone(), file.addrs.clone())),
+        }
+    }
+
+    /// Takes the addresses that the same host name or file had before a reload, if it has none.
+    pub(crate) fn inherit(&mut self, snapshots: &[Snapshot]) {
+        for snapshot in snapshots {
+            match (&mut *self, snapshot) {
+                (Self::Host(host), Snapshot::Host(name, addrs))
+                    if host.name == *name && host.addrs.is_empty() =>
+                {
+                    host.addrs = addrs
+                        .iter()
+                        .map(|it| SocketAddr::new(it.ip(), host.port))
+                        .collect();
                 }
-                *due = now + LOOK_UP_EVERY;
-                let Ok(mut found) = lookup::addresses(host, *port, &config.resolver).await else {
-                    return false;
-                };
-                // Servers give the addresses in any order; only another set is a
-                // change.
-                found.sort_unstable();
-                addrs.sort_unstable();
-                if found.is_empty() || found == *addrs {
-                    return false;
+                (Self::File(file), Snapshot::File(path, addrs))
+                    if file.path == *path && file.addrs.is_empty() =>
+                {
+                    file.addrs.clone_from(addrs);
                 }
-                tracing::info!(plugin = "forward", %host, upstreams = found.len(), "upstreams changed");
-                *addrs = found;
-                true
+                _ => {}
             }
         }
     }
+}
+
+// === impl Host ===
+
+impl Host {
+    /// Looks up the name. A name that has no address any more keeps those it had.
+    async fn look_up(&mut self, servers: impl FnOnce(&Name) -> Servers) {
+        let result = lookup::addresses(&self.name, servers).await;
+        let found = result.iter().flatten();
+        let found: Vec<_> = found.map(|ip| SocketAddr::new(*ip, self.port)).collect();
+        // Servers give the addresses in any order; only another set is a change.
+        let is_same =
+            found.len() == self.addrs.len() && found.iter().all(|it| self.addrs.contains(it));
+        if !found.is_empty() && !is_same {
+            if !self.addrs.is_empty() || self.error.is_some() {
+                tracing::info!(plugin = "forward", host = %self.name, upstreams = found.len(), "upstreams changed");
+            }
+            self.addrs = found;
+        }
+        self.error = result.err();
+        let delay = match self.addrs.is_empty() {
+            true => self.backoff.next(rand::random()),
+            false => LOOK_UP_EVERY,
+        };
+        self.due = Instant::now() + delay;
+    }
+}
+
+// === impl Snapshot ===
+
+impl Snapshot {
+    /// Returns whether this is a host name that has the address.
+    pub(crate) fn names(&self, addr: SocketAddr) -> bool {
+        matches!(self, Self::Host(_, addrs) if addrs.contains(&addr))
+    }
+}
+
+/// Raises and clears the problems of the origins of a stanza that forwards `zones`.
+pub(crate) fn report(origins: &[Origin], zones: &[Name], reporter: &Reporter) {
+    let scoped = |problem| problems::within(problem, zones);
+    let hosts = origins.iter().filter(|it| it.awaits_look_up());
+    let unresolved = hosts.filter_map(Origin::outage);
+    let unresolved = unresolved.map(|outage| scoped(problems::upstream_unresolved(&outage)));
+    reporter.replace(problems::UPSTREAM_UNRESOLVED, unresolved);
+
+    let mut lines = Vec::new();
+    for origin in origins {
+        let Origin::File(file) = origin else {
+            continue;
+        };
+        let skipped = file.skipped.iter();
+        lines.extend(
+            skipped.map(|(line, server)| problems::bad_upstream_line(&file.path, *line, server)),
+        );
+        let Some(outage) = &file.outage else {
+            reporter.clear(problems::BAD_UPSTREAM_FILE, &file.path.to_string_lossy());
+            continue;
+        };
+        let problem = scoped(problems::bad_upstream_file(outage, !file.addrs.is_empty()));
+        if file.addrs.is_empty() {
+            reporter.raise(problem);
+            continue;
+        }
+        reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = "forward",
+                file = %problem.subject,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "no upstreams in the file, keeping the last ones"
+            );
+        });
+    }
+    reporter.replace(problems::BAD_UPSTREAM_LINES, lines);
 }
 
 /// Finds out where the upstreams come from.
@@ -112,16 +236,8 @@ pub(crate) async fn origins(config: &Config) -> Result<Vec<Origin>, BuildError> 
     for upstream in &config.upstreams {
         origins.push(match upstream {
             UpstreamConfig::Addr(addr) => Origin::Fixed(Target::plain(*addr)),
-            UpstreamConfig::File(path) => {
-                let followed = Followed::open(path.clone()).await;
-                Origin::File(followed.map_err(|reason| BuildError::Read {
-                    path: path.clone(),
-                    reason,
-                })?)
-            }
-            UpstreamConfig::Hostname { host, port } => {
-                Origin::host(host, *port, Protection::None, config).await?
-            }
+            UpstreamConfig::File(path) => Origin::File(Followed::open(path.clone()).await),
+            UpstreamConfig::Hostname { host, port } => Origin::host(host, *port, Protection::None),
             UpstreamConfig::Encrypted {
                 transport,
                 host,
@@ -150,7 +266,7 @@ pub(crate) async fn origins(config: &Config) -> Result<Vec<Origin>, BuildError> 
                         addr: SocketAddr::new(address, *port),
                         protection,
                     }),
-                    Err(_) => Origin::host(host, *port, protection, config).await?,
+                    Err(_) => Origin::host(host, *port, protection),
                 }
             }
         });
@@ -164,9 +280,9 @@ pub(crate) fn targets(origins: &[Origin]) -> Vec<Target> {
         .iter()
         .flat_map(|origin| match origin {
             Origin::Fixed(target) => vec![target.clone()],
-            Origin::Host {
+            Origin::Host(Host {
                 addrs, protection, ..
-            } => addrs
+            }) => addrs
                 .iter()
                 .map(|&addr| Target {
                     addr,
@@ -205,26 +321,28 @@ mod tests {
             )
             .await
             .unwrap();
-        let config = Config {
+        let servers = |_: &Name| Servers {
             resolver: vec![resolver.addr()],
-            ..Config::default()
+            ..Servers::default()
         };
-        let mut origin = Origin::host("dns.example", 53, Protection::None, &config)
-            .await
-            .unwrap();
+        let mut origin = Origin::host("dns.invalid", 53, Protection::None);
+        origin.check(servers).await;
         last.store(2, Ordering::Relaxed);
-        assert!(!origin.check(&config).await, "not yet");
-        for (octet, changes, expected) in [
-            (2, true, "127.0.0.2:53"),
-            (2, false, "127.0.0.2:53"),
+        origin.check(servers).await;
+        let first = Target::plain("127.0.0.1:53".parse().unwrap());
+        assert_eq!(targets(std::slice::from_ref(&origin)), [first], "not yet");
+        for (octet, expected) in [
+            (2, "127.0.0.2:53"),
+            (2, "127.0.0.2:53"),
             // No address any more: those it had are kept.
-            (0, false, "127.0.0.2:53"),
+            (0, "127.0.0.2:53"),
         ] {
             last.store(octet, Ordering::Relaxed);
-            if let Origin::Host { due, .. } = &mut origin {
+            if let Origin::Host(Host { due, .. }) = &mut origin {
                 *due = Instant::now();
             }
-            assert_eq!(origin.check(&config).await, changes, "{octet}");
+            origin.check(servers).await;
+            assert!(origin.outage().is_none());
             let targets = targets(std::slice::from_ref(&origin));
             assert_eq!(targets, [Target::plain(expected.parse().unwrap())]);
         }

@@ -1,5 +1,6 @@
 //! Upstreams from a file in the form of resolv.conf(5).
 
+use std::io;
 use std::net::IpAddr;
 use std::net::Ipv6Addr;
 use std::net::SocketAddr;
@@ -8,9 +9,10 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
-use std::time::SystemTime;
 
 use rustix::net::netdevice::name_to_index;
+
+use crate::problems::Outage;
 
 /// How often files of upstreams are looked at.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -18,100 +20,70 @@ pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Most octets of a file that are read.
 const MAX_FILE: u64 = 64 * 1024;
 
+/// The most ignored lines of a file that are reported.
+const MAX_SKIPPED: usize = 16;
+
 /// A file of upstreams, as it was read last.
 #[derive(Debug)]
 pub(crate) struct Followed {
     /// Path of the file.
-    path: PathBuf,
-    /// The version that was read last.
-    version: Option<Version>,
+    pub(crate) path: PathBuf,
     /// The upstreams that the file had when it last had any.
     pub(crate) addrs: Vec<SocketAddr>,
-}
-
-/// Identifies a version of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Version {
-    /// Time of the last change.
-    modified: Option<SystemTime>,
-    /// Length in octets.
-    length: u64,
+    /// Why it has none now.
+    pub(crate) outage: Option<Outage>,
+    /// The number and the address of each `nameserver` line that is ignored.
+    pub(crate) skipped: Vec<(usize, String)>,
 }
 
 // === impl Followed ===
 
 impl Followed {
-    /// Reads a file for the first time.
-    pub(crate) async fn open(path: PathBuf) -> std::io::Result<Self> {
-        let version = version(&path).await?;
-        let addrs = read(&path, version.length).await?;
-        Ok(Self {
+    /// Reads a file for the first time. It may be missing or empty until the network is up.
+    pub(crate) async fn open(path: PathBuf) -> Self {
+        let mut followed = Self {
             path,
-            version: Some(version),
-            addrs,
-        })
+            addrs: Vec::new(),
+            outage: None,
+            skipped: Vec::new(),
+        };
+        followed.addrs = followed.read().await;
+        followed
     }
 
-    /// Reads the file again if it has changed. Says whether there are other
-    /// upstreams now; a file that is gone or has none leaves those it had.
-    pub(crate) async fn check(&mut self) -> bool {
-        let Ok(version) = version(&self.path).await else {
-            return false;
-        };
-        if self.version == Some(version) {
-            return false;
-        }
-        let Ok(addrs) = read(&self.path, version.length).await else {
-            return false;
-        };
-        self.version = Some(version);
-        if addrs.is_empty() {
-            tracing::warn!(
+    /// Reads the file again. A file that is gone or has no upstreams leaves those it had.
+    pub(crate) async fn check(&mut self) {
+        let addrs = self.read().await;
+        if !addrs.is_empty() && addrs != self.addrs {
+            tracing::info!(
                 plugin = "forward",
                 file = %self.path.display(),
-                "no upstreams in the file, keeping the last ones"
+                upstreams = addrs.len(),
+                "upstreams changed"
             );
-            return false;
+            self.addrs = addrs;
         }
-        if addrs == self.addrs {
-            return false;
-        }
-        tracing::info!(
-            plugin = "forward",
-            file = %self.path.display(),
-            upstreams = addrs.len(),
-            "upstreams changed"
-        );
-        self.addrs = addrs;
-        true
+    }
+
+    async fn read(&mut self) -> Vec<SocketAddr> {
+        let text = read(&self.path).await;
+        self.skipped.clear();
+        let addrs = parse(text.as_deref().unwrap_or_default(), |line, server| {
+            if self.skipped.len() < MAX_SKIPPED {
+                self.skipped.push((line, server.to_owned()));
+            }
+        });
+        let outage = || Outage::of_file(&self.path, text.as_ref().err());
+        self.outage = addrs.is_empty().then(outage);
+        addrs
     }
 }
 
-/// The version of a file.
-async fn version(path: &Path) -> std::io::Result<Version> {
-    let metadata = tokio::fs::metadata(path).await?;
-    Ok(Version {
-        modified: metadata.modified().ok(),
-        length: metadata.len(),
-    })
-}
-
-/// The upstreams in a file.
-async fn read(path: &Path, length: u64) -> std::io::Result<Vec<SocketAddr>> {
-    if length > MAX_FILE {
-        return Err(std::io::ErrorKind::FileTooLarge.into());
+async fn read(path: &Path) -> io::Result<String> {
+    if tokio::fs::metadata(path).await?.len() > MAX_FILE {
+        return Err(io::ErrorKind::FileTooLarge.into());
     }
-    let text = tokio::fs::read(path).await?;
-    let text = String::from_utf8_lossy(&text);
-    Ok(parse(&text, |line, server| {
-        tracing::warn!(
-            plugin = "forward",
-            file = %path.display(),
-            line,
-            server,
-            "no address of a server, or no such interface: passed over"
-        );
-    }))
+    Ok(String::from_utf8_lossy(&tokio::fs::read(path).await?).into_owned())
 }
 
 /// The addresses of the `nameserver` lines, on port 53. Other lines are skipped,

@@ -115,7 +115,7 @@ mod tests {
         let families = Families::register(&Registry::new()).unwrap();
         let token = CancellationToken::new();
         let context = Context::new(TaskTracker::new(), token.clone(), families);
-        let settings = Arc::new(Settings::new(&Config::default(), &context, token));
+        let settings = Arc::new(Settings::new(&Config::default(), &[], &context, token));
         let upstream = |address: &&str| {
             let target = Target::plain(address.parse().unwrap());
             Arc::new(Upstream::new(target, Arc::clone(&settings), &context))

@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_proto::Rcode;
+use tokio_rustls::rustls;
+use tokio_rustls::rustls::CertificateError;
 
 /// A failed exchange, told as operators know it:
 /// `read udp 192.0.2.1:40000->192.0.2.53:53: i/o timeout`.
@@ -51,7 +53,7 @@ pub(crate) enum Cause {
     /// The system or the network says no.
     Io(Arc<io::Error>),
     /// The upstream does not prove its name, or does not speak TLS.
-    Tls(Arc<str>),
+    Tls(Arc<rustls::Error>),
     /// The upstream does not answer as RFC 8484 wants it.
     Http(Arc<str>),
     /// The upstream closed the connection.
@@ -100,11 +102,6 @@ impl ExchangeError {
             | Cause::HopRcode(_)
             | Cause::Unwell(_) => true,
         }
-    }
-
-    /// Whether nobody is there who takes what is sent.
-    pub(crate) fn is_refused(&self) -> bool {
-        matches!(&self.cause, Cause::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
     /// Whether nothing came in time.
@@ -177,6 +174,49 @@ impl Fault {
 }
 
 // === impl Cause ===
+
+impl Cause {
+    /// Returns the TLS error. With TLS 1.3, a server rejects a client only after the handshake.
+    pub(crate) fn tls(&self) -> Option<&rustls::Error> {
+        match self {
+            Self::Tls(error) => Some(error),
+            Self::Io(error) => error.get_ref()?.downcast_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a working upstream can fail like this for a broken domain.
+    pub(crate) fn can_depend_on_name(&self) -> bool {
+        matches!(self, Self::Timeout | Self::Unwell(_) | Self::HopRcode(_))
+    }
+
+    /// Returns what the upstream does instead of answering, as a predicate.
+    pub(crate) fn symptom(&self) -> &'static str {
+        match self.tls() {
+            Some(rustls::Error::InvalidCertificate(
+                CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
+            )) => return "has a certificate that is not valid yet by this host's clock",
+            Some(rustls::Error::InvalidCertificate(_)) => return "does not prove its name",
+            _ => {}
+        }
+        match self {
+            Self::Timeout => "times out",
+            Self::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => "refuses",
+            Self::Io(_) if self.tls().is_none() => "cannot be reached",
+            Self::Io(_) | Self::Tls(_) => "fails the TLS handshake",
+            Self::Closed => "closes connections",
+            Self::Unwell(Rcode::REFUSED) => "answers REFUSED",
+            Self::Unwell(Rcode::SERVFAIL) => "answers SERVFAIL",
+            Self::Http(_)
+            | Self::Declined
+            | Self::Mismatch
+            | Self::Spelling
+            | Self::NoEdns
+            | Self::HopRcode(_)
+            | Self::Unwell(_) => "does not answer as it should",
+        }
+    }
+}
 
 impl From<io::Error> for Cause {
     fn from(error: io::Error) -> Self {

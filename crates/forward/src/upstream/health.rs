@@ -102,17 +102,6 @@ enum Suspicion {
     Probed,
 }
 
-/// What became of an upstream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
-    /// Nothing worth telling.
-    None,
-    /// It is down now.
-    Down,
-    /// It was down and has responded.
-    Up,
-}
-
 // === impl Health ===
 
 impl Health {
@@ -175,17 +164,11 @@ impl Health {
     }
 
     /// Notes a response to a query.
-    pub(crate) fn answered(&mut self) -> Change {
-        let change = if self.is_down() {
-            Change::Up
-        } else {
-            Change::None
-        };
+    pub(crate) fn answered(&mut self) {
         self.fails = 0;
         self.misses = 0;
         self.suspect = Suspicion::None;
         self.next_probe = None;
-        change
     }
 
     /// When to call [`Self::handle_timeout`]; `None` lets whoever waits go.
@@ -206,21 +189,15 @@ impl Health {
     }
 
     /// Notes the outcome of a probe.
-    pub(crate) fn probed(&mut self, alive: bool) -> Change {
+    pub(crate) fn probed(&mut self, alive: bool) {
         if alive {
             return self.answered();
         }
-        let was_down = self.is_down();
         self.fails = self.fails.saturating_add(1);
         // Queries that failed while the probe was under way knew no better
         // than to ask for one after the gap.
         if let Some((next, last)) = self.next_probe.zip(self.last_probe) {
             self.next_probe = Some(next.max(last + self.interval));
-        }
-        if self.is_down() && !was_down {
-            Change::Down
-        } else {
-            Change::None
         }
     }
 
@@ -285,11 +262,10 @@ impl SharedHealth {
     }
 
     /// Notes a response to a query.
-    pub(crate) fn answered(&self) -> Change {
-        if self.is_well.load(Ordering::Acquire) {
-            return Change::None;
+    pub(crate) fn answered(&self) {
+        if !self.is_well.load(Ordering::Acquire) {
+            self.change(Health::answered);
         }
-        self.change(Health::answered)
     }
 
     /// Takes in anything else.
@@ -312,17 +288,18 @@ mod tests {
         assert_eq!(shared.standing(now), Standing::Good);
         assert!(shared.change(|health| health.failed(now)));
         assert_eq!(shared.standing(now), Standing::Suspect);
-        assert_eq!(shared.answered(), Change::None);
+        shared.answered();
         assert_eq!(shared.standing(now), Standing::Good);
-        for (change, at) in [(Change::None, 2), (Change::Down, 4)] {
+        for (standing, at) in [(Standing::Failing, 2), (Standing::Down, 4)] {
             let at = now + at * MAX_BACKOFF;
             shared.change(|health| health.failed(at - MAX_BACKOFF));
             assert!(shared.change(|health| health.handle_timeout(at, 0.0)));
-            assert_eq!(shared.change(|health| health.probed(false)), change);
+            shared.change(|health| health.probed(false));
+            assert_eq!(shared.standing(now), standing);
         }
         assert_eq!(shared.standing(now), Standing::Down);
-        assert_eq!(shared.answered(), Change::Up);
-        assert_eq!(shared.answered(), Change::None);
+        shared.answered();
+        assert_eq!(shared.standing(now), Standing::Good);
     }
 
     #[test]
@@ -333,7 +310,7 @@ mod tests {
         assert_eq!(health.standing(now), Standing::Suspect);
         assert_eq!(health.poll_timeout(), Some(now));
         assert!(health.handle_timeout(now, 0.5));
-        assert_eq!(health.probed(true), Change::None);
+        health.probed(true);
         assert_eq!(health.standing(now), Standing::Good);
         assert_eq!(health.poll_timeout(), None);
     }
@@ -358,11 +335,11 @@ mod tests {
     fn more_than_max_fails_probes_make_it_down_and_one_response_up() {
         let (mut health, mut now) = health(2);
         health.failed(now);
-        let (mut changes, mut standings) = (Vec::new(), Vec::new());
+        let mut standings = Vec::new();
         for _ in 0..4 {
             now = health.poll_timeout().unwrap();
             assert!(health.handle_timeout(now, 0.5));
-            changes.push(health.probed(false));
+            health.probed(false);
             standings.push(health.standing(now));
         }
         assert_eq!(
@@ -374,12 +351,8 @@ mod tests {
                 Standing::Down
             ]
         );
-        assert_eq!(
-            changes,
-            [Change::None, Change::None, Change::Down, Change::None]
-        );
         assert_eq!(health.standing(now), Standing::Down);
-        assert_eq!(health.probed(true), Change::Up);
+        health.probed(true);
         assert_eq!(health.standing(now), Standing::Good);
     }
 
@@ -401,7 +374,7 @@ mod tests {
         health.failed(now);
         assert!(health.handle_timeout(now, 0.0));
         health.probed(false);
-        assert_eq!(health.answered(), Change::None);
+        health.answered();
         assert_eq!(health.poll_timeout(), None);
     }
 

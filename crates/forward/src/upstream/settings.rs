@@ -1,10 +1,13 @@
 //! What the upstreams of one stanza share.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Class;
+use portolan_proto::Name;
 use portolan_proto::Rtype;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -38,21 +41,34 @@ pub(crate) struct Settings {
     pub(super) is_strict: bool,
     /// The question of a probe.
     pub(super) probe: Question,
+    /// A question that a working upstream can answer, even if it serves only the forwarded zone.
+    pub(super) control: Question,
+    /// Wakes the task that reports problems.
+    pub(crate) trouble: Arc<Notify>,
     /// The UDP sockets that are open.
     pub(super) sockets: Sockets,
     /// Where probing runs.
     pub(super) tracker: TaskTracker,
     /// Ends probing.
-    pub(super) token: CancellationToken,
+    pub(crate) token: CancellationToken,
 }
 
 // === impl Settings ===
 
 impl Settings {
     /// The part of the settings of a stanza that concerns its upstreams.
-    pub(crate) fn new(config: &Config, context: &Context, token: CancellationToken) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        scope: &[Name],
+        context: &Context,
+        token: CancellationToken,
+    ) -> Self {
         let mut probe = Question::new(&config.health_check.domain, Rtype::NS, Class::IN);
         probe.recursion_desired = !config.health_check.no_rec;
+        let control = match scope.first() {
+            Some(zone) if config.health_check.domain.is_root() => probe.with_name(zone),
+            _ => probe.clone(),
+        };
         Self {
             force_tcp: config.force_tcp,
             prefer_udp: config.prefer_udp,
@@ -68,6 +84,8 @@ impl Settings {
             interval: config.health_check.interval,
             is_strict: config.health_check.strict,
             probe,
+            control,
+            trouble: Arc::default(),
             sockets: context.sockets.clone(),
             tracker: context.tracker.clone(),
             token,

@@ -10,8 +10,8 @@ use super::Upstream;
 use super::error::Cause;
 use super::error::ExchangeError;
 use super::health::Standing;
-use super::target::Protection;
 use crate::Transport;
+use crate::problems::Outage;
 
 /// How an upstream stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct UpstreamState {
 
 /// What went wrong last, and how often something has.
 #[derive(Debug, Default)]
-pub(super) struct LastFailure(Mutex<(Option<&'static str>, u64)>);
+pub(super) struct LastFailure(Mutex<(Option<Cause>, u64)>);
 
 // === impl UpstreamState ===
 
@@ -42,6 +42,18 @@ impl UpstreamState {
     pub fn fails(&self) -> bool {
         matches!(self.state, "failing" | "down")
     }
+
+    /// Returns the state of a host name or a file that yields no address.
+    pub(crate) fn unavailable(outage: &Outage) -> Self {
+        Self {
+            address: outage.upstream.clone(),
+            via: outage.via,
+            state: "down",
+            round_trip: None,
+            last_failure: Some(outage.symptom),
+            failures: 0,
+        }
+    }
 }
 
 // === impl LastFailure ===
@@ -49,27 +61,16 @@ impl UpstreamState {
 impl LastFailure {
     /// Notes what an upstream has done.
     pub(super) fn note(&self, error: &ExchangeError) {
-        let words = match &error.cause {
-            Cause::Timeout => "times out",
-            Cause::Io(_) if error.is_refused() => "refuses",
-            Cause::Io(_) => "cannot be reached",
-            Cause::Tls(_) => "does not prove its name",
-            Cause::Closed => "closes connections",
-            Cause::Http(_)
-            | Cause::Declined
-            | Cause::Mismatch
-            | Cause::Spelling
-            | Cause::NoEdns
-            | Cause::HopRcode(_)
-            | Cause::Unwell(_) => "does not answer as it should",
-        };
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *noted = (Some(words), noted.1 + 1);
+        *noted = (Some(error.cause.clone()), noted.1 + 1);
     }
 
     /// What was noted last, and how often something was.
-    fn get(&self) -> (Option<&'static str>, u64) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn get(&self) -> (Option<Cause>, u64) {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -78,24 +79,55 @@ impl LastFailure {
 impl Upstream {
     /// How it stands.
     pub(crate) fn state(&self, now: Instant) -> UpstreamState {
-        let (via, transport) = match self.target().protection {
-            Protection::None => ("udp", Transport::Udp),
-            Protection::Tls(_) => ("tls", Transport::Tcp),
-            Protection::Https(_) => ("https", Transport::Tcp),
+        let transport = match self.target().is_encrypted() {
+            true => Transport::Tcp,
+            false => Transport::Udp,
         };
-        let (last_failure, failures) = self.last_failure.get();
+        let (standing, cause, failures) = self.condition(now);
         UpstreamState {
             address: self.label().to_string(),
-            via,
-            state: match self.standing(now) {
+            via: self.target().protection.via(),
+            state: match standing {
                 Standing::Good => "good",
                 Standing::Suspect => "suspect",
                 Standing::Failing => "failing",
                 Standing::Down => "down",
             },
             round_trip: self.transports.round_trip(transport).map(|it| it.smoothed),
-            last_failure,
+            last_failure: cause.as_ref().map(Cause::symptom),
             failures,
+        }
+    }
+
+    /// Returns why the upstream cannot be used, exactly if its state [fails](UpstreamState::fails).
+    pub(crate) fn outage(&self, now: Instant) -> Option<Outage> {
+        let (standing, cause, _) = self.condition(now);
+        (standing >= Standing::Failing).then(|| {
+            let is_looping = self.evidence.with(|it| it.is_looping());
+            let cause = cause.unwrap_or(Cause::Timeout);
+            Outage::of_address(
+                self.label(),
+                self.target().protection.via(),
+                &cause,
+                is_looping,
+            )
+        })
+    }
+
+    /// Returns whether the state can change without another failure.
+    pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
+        self.standing(now) != Standing::Good || self.evidence.with(|it| it.is_unsettled(now))
+    }
+
+    /// Combines health and evidence into a standing, the last cause and the number of failures.
+    fn condition(&self, now: Instant) -> (Standing, Option<Cause>, u64) {
+        let standing = self.standing(now);
+        let (cause, failures) = self.last_failure.get();
+        match self.evidence.with(|it| it.verdict(now)) {
+            Some((cause, count)) if standing < Standing::Failing => {
+                (Standing::Failing, Some(cause), failures.max(count))
+            }
+            _ => (standing, cause, failures),
         }
     }
 }

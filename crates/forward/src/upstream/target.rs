@@ -66,6 +66,19 @@ impl Target {
     }
 }
 
+// === impl Protection ===
+
+impl Protection {
+    /// Returns the transport that the list of upstreams shows.
+    pub(crate) fn via(&self) -> &'static str {
+        match self {
+            Self::None => "udp",
+            Self::Tls(_) => "tls",
+            Self::Https(_) => "https",
+        }
+    }
+}
+
 // === impl Proof ===
 
 // The connector is that of the stanza.

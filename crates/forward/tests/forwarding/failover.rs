@@ -734,37 +734,14 @@ async fn zone_transfers_are_refused() {
 
 #[tokio::test]
 async fn what_cannot_be_built_says_why() {
-    let nobody =
-        FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send())
-            .await
-            .unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    let empty = directory.path().join("resolv.conf");
-    std::fs::write(&empty, "").unwrap();
     let many = vec![UpstreamConfig::Addr("192.0.2.1:53".parse().unwrap()); MAX_UPSTREAMS + 1];
     for (upstreams, expected) in [
         (vec![], "no valid upstream addresses found"),
-        (
-            vec![UpstreamConfig::File(empty)],
-            "no valid upstream addresses found",
-        ),
-        (
-            vec![UpstreamConfig::File(directory.path().join("none"))],
-            "unable to read",
-        ),
         (many, "more than 15 TOs configured: 16"),
-        (
-            vec![UpstreamConfig::Hostname {
-                host: "a27.0.0.1".into(),
-                port: 53,
-            }],
-            "failed to resolve a27.0.0.1",
-        ),
     ] {
         let (context, _registry) = context();
         let config = Config {
             upstreams,
-            resolver: vec![nobody.addr()],
             ..Config::default()
         };
         let error: BuildError = Forward::build(config, &context).await.unwrap_err();

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use portolan_transport::Stream;
 use tokio::net::TcpSocket;
@@ -115,7 +116,7 @@ fn tls_fault(error: io::Error) -> Fault {
     let refused = error
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-        .map(|error| Cause::Tls(error.to_string().into()));
+        .map(|error| Cause::Tls(Arc::new(error.clone())));
     let cause = match refused {
         Some(cause) => cause,
         None if error.kind() == io::ErrorKind::UnexpectedEof => Cause::Closed,

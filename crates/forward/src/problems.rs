@@ -1,0 +1,327 @@
+//! The problems of `forward`, and the remedy for each cause.
+
+use std::io;
+use std::net::IpAddr;
+use std::path::Path;
+
+use portolan_problems::{Kind, Problem};
+use portolan_proto::{Name, Rcode};
+use tokio_rustls::rustls::{self, CertificateError};
+
+use crate::upstream::error::Cause;
+
+pub(crate) const NO_UPSTREAM: Kind = Kind::critical("no_upstream");
+pub(crate) const UPSTREAM_FAILS: Kind = Kind::warning("upstream_fails");
+pub(crate) const UPSTREAM_UNRESOLVED: Kind = Kind::warning("upstream_unresolved");
+pub(crate) const BAD_UPSTREAM_FILE: Kind = Kind::warning("bad_upstream_file");
+pub(crate) const BAD_UPSTREAM_LINES: Kind = Kind::notice("bad_upstream_lines");
+pub(crate) const LOOP: Kind = Kind::warning("loop");
+pub(crate) const NO_SOCKETS: Kind = Kind::warning("no_sockets");
+pub(crate) const ALL_CLIENTS_REFUSED: Kind = Kind::warning("all_clients_refused");
+pub(crate) const CLIENT_REFUSED: Kind = Kind::info("client_refused");
+
+/// An upstream that cannot be used, and why.
+#[derive(Clone, Debug)]
+pub(crate) struct Outage {
+    /// Its address, host name or file.
+    pub(crate) upstream: String,
+    /// Its transport.
+    pub(crate) via: &'static str,
+    /// What it does instead of answering, as a predicate: `times out`.
+    pub(crate) symptom: &'static str,
+    /// The error.
+    pub(crate) cause: String,
+    /// How to fix it.
+    pub(crate) remedy: String,
+}
+
+// === impl Outage ===
+
+impl Outage {
+    /// Describes an upstream whose queries fail.
+    pub(crate) fn of_address(
+        address: &str,
+        via: &'static str,
+        cause: &Cause,
+        is_looping: bool,
+    ) -> Self {
+        Self {
+            upstream: address.to_owned(),
+            via,
+            symptom: cause.symptom(),
+            cause: cause.to_string(),
+            remedy: match is_looping && cause.can_depend_on_name() {
+                true => loop_remedy(address),
+                false => remedy(short(address), cause),
+            },
+        }
+    }
+
+    /// Describes a host name without an address.
+    pub(crate) fn of_host(host: &str, port: u16, via: &'static str, reason: &str) -> Self {
+        Self {
+            upstream: format!("{host}:{port}"),
+            via,
+            symptom: "does not resolve",
+            cause: reason.to_owned(),
+            remedy: format!(
+                "Check the spelling of {host}. If it is right, name a reachable DNS server that \
+                 knows it with `resolver` in forward, or use its address. The look-up is retried \
+                 every few seconds."
+            ),
+        }
+    }
+
+    /// Describes a file without a usable `nameserver` line. `error` is why it cannot be read.
+    pub(crate) fn of_file(path: &Path, error: Option<&io::Error>) -> Self {
+        let file = path.display();
+        let remedy = match error.map(io::Error::kind) {
+            None => format!(
+                "Add a nameserver line to {file}, or check the DHCP client or network manager \
+                 that writes it."
+            ),
+            Some(io::ErrorKind::NotFound) => format!("Create {file}, or correct its path."),
+            Some(io::ErrorKind::PermissionDenied) => format!("Let the server's user read {file}."),
+            Some(_) => format!("Make {file} a regular file of at most 64 KiB."),
+        };
+        Self {
+            upstream: file.to_string(),
+            via: "udp",
+            symptom: error.map_or("names no server", |_| "cannot be read"),
+            cause: error.map_or_else(
+                || "no usable nameserver line".to_owned(),
+                io::Error::to_string,
+            ),
+            remedy,
+        }
+    }
+
+    /// Returns a sentence with the symptom and the cause.
+    fn sentence(&self) -> String {
+        format!("{} {} ({}).", self.upstream, self.symptom, self.cause)
+    }
+}
+
+/// All upstreams of a zone fail.
+pub(crate) fn no_upstream(zone: &Name, outages: &[Outage]) -> Problem {
+    let (title, consequence) = match zone.is_root() {
+        true => (
+            "No upstream answers.".to_owned(),
+            "Only local and cached names resolve.",
+        ),
+        false => (
+            format!(
+                "No upstream answers for {}.",
+                zone.to_string().trim_end_matches('.')
+            ),
+            "In this zone, only local and cached names resolve.",
+        ),
+    };
+    let sentences: Vec<String> = outages.iter().map(Outage::sentence).collect();
+    let mut remedies: Vec<&str> = outages.iter().map(|outage| &*outage.remedy).collect();
+    remedies.dedup();
+    let problem = new(NO_UPSTREAM, &zone.to_string(), title)
+        .with_detail(format!("{consequence} {}", sentences.join(" ")))
+        .with_remedy(remedies.join(" "));
+    within(problem, std::slice::from_ref(zone))
+}
+
+/// One of several upstreams fails.
+pub(crate) fn upstream_fails(outage: &Outage) -> Problem {
+    let title = format!("{} does not answer.", short(&outage.upstream));
+    new(UPSTREAM_FAILS, &outage.upstream, title)
+        .with_detail(format!(
+            "{} The other upstreams are used.",
+            outage.sentence()
+        ))
+        .with_remedy(&outage.remedy)
+}
+
+/// The host name of an upstream has no address yet.
+pub(crate) fn upstream_unresolved(outage: &Outage) -> Problem {
+    let title = format!("The upstream {} does not resolve.", short(&outage.upstream));
+    new(UPSTREAM_UNRESOLVED, &outage.upstream, title)
+        .with_detail(format!(
+            "It is not used until it has an address: {}.",
+            outage.cause
+        ))
+        .with_remedy(&outage.remedy)
+}
+
+/// A file of upstreams is missing, unreadable or empty.
+pub(crate) fn bad_upstream_file(outage: &Outage, has_upstreams: bool) -> Problem {
+    let title = format!("{} {}.", outage.upstream, outage.symptom);
+    let consequence = match has_upstreams {
+        true => "The upstreams that it listed last are still used",
+        false => "It supplies no upstreams",
+    };
+    new(BAD_UPSTREAM_FILE, &outage.upstream, title)
+        .with_detail(format!("{consequence}: {}.", outage.cause))
+        .with_remedy(&outage.remedy)
+}
+
+/// A `nameserver` line cannot be used.
+pub(crate) fn bad_upstream_line(path: &Path, line: usize, server: &str) -> Problem {
+    let place = format!("{}:{line}", path.display());
+    new(
+        BAD_UPSTREAM_LINES,
+        &place,
+        format!("The nameserver at {place} is ignored."),
+    )
+    .with_detail(format!(
+        "{server:?} is not an IP address, or its interface does not exist."
+    ))
+    .with_remedy("Write an IP address without a port, or remove the line.")
+}
+
+/// An upstream forwards queries back to this server.
+pub(crate) fn forwarding_loop(address: &str) -> Problem {
+    new(
+        LOOP,
+        address,
+        format!("{} sends queries back.", short(address)),
+    )
+    .with_detail("It forwards them to this server, so they fail with SERVFAIL.")
+    .with_remedy(loop_remedy(address))
+}
+
+/// This host cannot open a socket to an upstream.
+pub(crate) fn no_sockets(address: &str, cause: &Cause) -> Problem {
+    let remedy = match cause {
+        Cause::Io(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
+            "Check that this host has an address of the upstream's family (IPv4 or IPv6) and the \
+             source_address, if one is set, and that local ports are free."
+        }
+        _ => {
+            "Raise the limit of open files (ulimit -n, or LimitNOFILE in systemd), and check that \
+             the host has free memory."
+        }
+    };
+    new(
+        NO_SOCKETS,
+        address,
+        format!("Cannot open sockets to {}.", short(address)),
+    )
+    .with_detail(format!("Queries cannot be sent to it: {cause}."))
+    .with_remedy(remedy)
+}
+
+/// Clients outside `allow_from` were refused. `line` would admit `client`, the last of them.
+pub(crate) fn clients_refused(
+    zones: &[Name],
+    are_all: bool,
+    client: IpAddr,
+    line: &str,
+) -> Problem {
+    let (kind, title, detail) = match are_all {
+        true => (
+            ALL_CLIENTS_REFUSED,
+            "All recent clients of forward were refused.",
+            "No query of an allowed client was forwarded in that time.",
+        ),
+        false => (
+            CLIENT_REFUSED,
+            "A client was refused.",
+            "Other clients are served.",
+        ),
+    };
+    let subject = zones.first().map(Name::to_string).unwrap_or_default();
+    new(kind, &subject, title.to_owned())
+        .with_detail(format!("{client} is outside allow_from. {detail}"))
+        .with_remedy(format!(
+            "If it is one of your clients, add `{line}` to forward."
+        ))
+}
+
+/// Limits a problem to the zone of its `forward`, if there is only one.
+pub(crate) fn within(problem: Problem, zones: &[Name]) -> Problem {
+    match zones {
+        [zone] if !zone.is_root() => problem.with_zone(zone),
+        _ => problem,
+    }
+}
+
+fn new(kind: Kind, subject: &str, title: String) -> Problem {
+    Problem::new(kind, subject, title).with_plugin("forward")
+}
+
+fn short(address: &str) -> &str {
+    address.strip_suffix(":53").unwrap_or(address)
+}
+
+fn loop_remedy(address: &str) -> String {
+    format!(
+        "Forward to another server, either here or on {}.",
+        short(address)
+    )
+}
+
+fn remedy(upstream: &str, cause: &Cause) -> String {
+    if let Some(error) = cause.tls() {
+        return tls_remedy(upstream, error);
+    }
+    match cause {
+        Cause::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => format!(
+            "Check that a DNS server listens at {upstream}, and that no firewall rejects this host."
+        ),
+        Cause::Timeout => format!(
+            "Check that this host can reach {upstream}, and that the server there is running and \
+             can resolve names."
+        ),
+        Cause::Io(_) | Cause::Tls(_) => {
+            format!(
+                "Check the network, the routes and the firewall between this host and {upstream}."
+            )
+        }
+        Cause::Unwell(Rcode::REFUSED) => format!(
+            "Allow this host's queries on {upstream} (access-control in Unbound, allow-recursion \
+             in BIND) and check that it resolves these names, or use another upstream."
+        ),
+        Cause::Unwell(Rcode::SERVFAIL) => format!(
+            "Check the log of {upstream}: its own network or upstreams may be down, or DNSSEC \
+             validation may fail there. Otherwise use another upstream."
+        ),
+        Cause::Http(_) => format!(
+            "Check that {upstream} serves DNS over HTTPS at /dns-query with HTTP/2, and that it \
+             admits this host."
+        ),
+        Cause::Closed | Cause::Declined => format!(
+            "Check that {upstream} admits this host, and that the scheme and the port in forward \
+             match what it serves."
+        ),
+        Cause::Mismatch
+        | Cause::Spelling
+        | Cause::NoEdns
+        | Cause::HopRcode(_)
+        | Cause::Unwell(_) => {
+            format!("Check that {upstream} is a DNS resolver, or use another upstream.")
+        }
+    }
+}
+
+fn tls_remedy(upstream: &str, error: &rustls::Error) -> String {
+    let rustls::Error::InvalidCertificate(error) = error else {
+        return format!(
+            "Check that {upstream} serves TLS on this port. If it requires a client certificate, \
+             name one with `tls CERT KEY` in forward."
+        );
+    };
+    match error {
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "This host's clock is probably behind: check it with `date` and set it. If NTP needs \
+             DNS to find its servers, give it one by IP address."
+                .to_owned()
+        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => format!(
+            "Check this host's clock with `date`. If it is right, the certificate of {upstream} \
+             has to be renewed."
+        ),
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            format!("Set tls_servername to a name in the certificate of {upstream}.")
+        }
+        _ => format!(
+            "If {upstream} uses a private CA, name its certificate with `tls CA` in forward. \
+             Otherwise check its certificate chain, and update this host's CA certificates."
+        ),
+    }
+}

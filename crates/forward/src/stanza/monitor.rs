@@ -1,0 +1,192 @@
+//! The task that raises and clears the problems of a stanza.
+//!
+//! Queries only record their failures and wake the task, so they never touch the registry.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_problems::{Problem, Reporter};
+use portolan_proto::Name;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Forward;
+use super::resolv_conf::CHECK_EVERY;
+use crate::problems::{self, Outage};
+use crate::upstream::Upstream;
+
+/// The time between two inspections while something fails.
+const INTERVAL: Duration = Duration::from_millis(400);
+
+/// The most zones of one stanza for which `no_upstream` is raised.
+const MAX_ZONES: usize = 16;
+
+struct Monitor {
+    reporter: Reporter,
+    zones: Vec<Name>,
+    /// The upstreams that failed at the last inspection. One lost packet is not reported.
+    suspects: BTreeSet<String>,
+    /// The upstreams that are reported as failing.
+    down: BTreeSet<String>,
+    /// The number of queries that the stanza had forwarded at the last inspection.
+    forwarded: usize,
+}
+
+/// Reports the problems of a stanza until it is dropped.
+pub(super) async fn run(forward: Weak<Forward>, zones: Vec<Name>, trouble: Arc<Notify>) {
+    let mut monitor = Monitor {
+        reporter: Reporter::new(),
+        zones,
+        suspects: BTreeSet::new(),
+        down: BTreeSet::new(),
+        forwarded: 0,
+    };
+    loop {
+        let Some(stanza) = forward.upgrade() else {
+            return;
+        };
+        let upstreams = Arc::clone(stanza.upstreams.load().all());
+        let is_unsettled = monitor.inspect(&stanza, &upstreams, Instant::now());
+        drop(stanza);
+        if !is_unsettled {
+            drop(timeout(CHECK_EVERY, trouble.notified()).await);
+        }
+        sleep(INTERVAL).await;
+        join_all(upstreams.iter().map(|upstream| upstream.control())).await;
+    }
+}
+
+impl Monitor {
+    /// Updates the problems, and returns whether they can change without a new failure.
+    fn inspect(&mut self, stanza: &Forward, upstreams: &[Arc<Upstream>], now: Instant) -> bool {
+        self.report_outages(stanza, upstreams, now);
+        self.report_loops(upstreams);
+        self.report_sockets(upstreams, now);
+        let are_all_refused = self.report_refusals(stanza, now);
+        are_all_refused || upstreams.iter().any(|upstream| upstream.is_unsettled(now))
+    }
+
+    fn report_outages(&mut self, stanza: &Forward, upstreams: &[Arc<Upstream>], now: Instant) {
+        let mut outages: Vec<Outage> = upstreams.iter().filter_map(|it| it.outage(now)).collect();
+        let suspects = std::mem::replace(&mut self.suspects, names(&outages));
+        outages.retain(|outage| suspects.contains(&outage.upstream));
+        let is_total = outages.len() == upstreams.len();
+
+        let kind = if is_total {
+            problems::NO_UPSTREAM
+        } else {
+            problems::UPSTREAM_FAILS
+        };
+        let before = std::mem::replace(&mut self.down, names(&outages));
+        for outage in outages.iter().filter(|it| !before.contains(&it.upstream)) {
+            let Outage {
+                upstream,
+                cause,
+                remedy,
+                ..
+            } = outage;
+            tracing::warn!(plugin = "forward", to = %upstream, cause, problem = kind.code, hint = remedy, "upstream is down");
+        }
+        for upstream in upstreams.iter().map(|it| &**it.label()) {
+            if before.contains(upstream) && !self.down.contains(upstream) {
+                tracing::info!(plugin = "forward", to = %upstream, "upstream is up again");
+            }
+        }
+
+        // Each upstream has its line above, whichever of the two problems it belongs to.
+        let partial = outages.iter().filter(|_| !is_total);
+        let partial = partial.map(|outage| self.scoped(problems::upstream_fails(outage)));
+        self.reporter
+            .replace_with(problems::UPSTREAM_FAILS, partial, |_| {});
+
+        outages.extend(stanza.unavailable.load().iter().cloned());
+        let zones = self.zones.iter().take(MAX_ZONES);
+        let zones = zones.filter(|_| is_total && !outages.is_empty());
+        let total = zones.map(|zone| problems::no_upstream(zone, &outages));
+        self.reporter.replace(problems::NO_UPSTREAM, total);
+    }
+
+    fn report_loops(&self, upstreams: &[Arc<Upstream>]) {
+        let looping = upstreams
+            .iter()
+            .filter(|it| it.evidence.with(|it| it.is_looping()));
+        let loops = looping.map(|it| self.scoped(problems::forwarding_loop(it.label())));
+        self.reporter
+            .replace_with(problems::LOOP, loops, |problem| {
+                tracing::warn!(
+                    plugin = "forward",
+                    to = %problem.subject,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "forwarding loop: upstream asks this server what it is asked"
+                );
+            });
+    }
+
+    fn report_sockets(&self, upstreams: &[Arc<Upstream>], now: Instant) {
+        for upstream in upstreams {
+            let Some(cause) = upstream.evidence.with(|it| it.socket_error(now)) else {
+                self.reporter.clear(problems::NO_SOCKETS, upstream.label());
+                continue;
+            };
+            let problem = self.scoped(problems::no_sockets(upstream.label(), &cause));
+            self.reporter.raise_with(problem, |problem| {
+                tracing::warn!(
+                    plugin = "forward",
+                    error = format!("{}: {cause}", problem.subject),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "no socket for queries"
+                );
+            });
+        }
+        let is_in_use = |subject: &str| upstreams.iter().any(|it| **it.label() == *subject);
+        self.reporter.retain(problems::NO_SOCKETS, is_in_use);
+    }
+
+    /// Returns whether all clients are refused.
+    fn report_refusals(&mut self, stanza: &Forward, now: Instant) -> bool {
+        let forwarded = stanza.turn.load(Ordering::Relaxed);
+        let verdict = {
+            let mut refusals = stanza.refusals();
+            if std::mem::replace(&mut self.forwarded, forwarded) != forwarded {
+                refusals.forwarded(now);
+            }
+            refusals.verdict(now)
+        };
+        let problem = verdict.map(|(client, are_all)| {
+            let line = stanza.config.allow_from.remedy(client);
+            self.scoped(problems::clients_refused(
+                &self.zones,
+                are_all,
+                client,
+                &line,
+            ))
+        });
+        let [all, stray] = [problems::ALL_CLIENTS_REFUSED, problems::CLIENT_REFUSED];
+        let of_kind = |kind| problem.clone().filter(|problem| problem.kind == kind);
+        // The remedy changes with each client, and the server logs clients within its own limit.
+        let is_raised = self
+            .reporter
+            .active()
+            .iter()
+            .any(|it| it.problem.kind == all);
+        match is_raised {
+            true => self.reporter.replace_with(all, of_kind(all), |_| {}),
+            false => self.reporter.replace(all, of_kind(all)),
+        }
+        self.reporter.replace_with(stray, of_kind(stray), |_| {});
+        verdict.is_some_and(|(_, are_all)| are_all)
+    }
+
+    fn scoped(&self, problem: Problem) -> Problem {
+        problems::within(problem, &self.zones)
+    }
+}
+
+fn names(outages: &[Outage]) -> BTreeSet<String> {
+    outages.iter().map(|it| it.upstream.clone()).collect()
+}

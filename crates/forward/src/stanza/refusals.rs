@@ -1,0 +1,65 @@
+//! Tells a stray refused client from an `allow_from` that locks every client out.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// How long a refusal is reported.
+const MEMORY: Duration = Duration::from_secs(600);
+
+/// How long a stanza that has been in use must forward nothing before all clients count as refused.
+const IDLE: Duration = Duration::from_secs(300);
+
+/// The number of refusals in that time from which a single client is not a stray one.
+const MANY: u64 = 100;
+
+/// The clients that a stanza has refused since it last forwarded a query.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Refusals {
+    last: Option<(IpAddr, Instant)>,
+    count: u64,
+    are_several: bool,
+    last_forwarded: Option<Instant>,
+}
+
+impl Refusals {
+    pub(super) fn refused(&mut self, client: IpAddr, now: Instant) {
+        self.are_several |= self.count > 0 && self.last.is_some_and(|(last, _)| last != client);
+        self.count += 1;
+        self.last = Some((client, now));
+    }
+
+    pub(super) fn forwarded(&mut self, now: Instant) {
+        (self.count, self.are_several) = (0, false);
+        self.last_forwarded = Some(now);
+    }
+
+    /// Returns the client that was refused last, and whether all clients are refused.
+    pub(super) fn verdict(&self, now: Instant) -> Option<(IpAddr, bool)> {
+        let (client, at) = self.last.filter(|(_, at)| now < *at + MEMORY)?;
+        let is_locked_out =
+            |forwarded| at >= forwarded + IDLE && (self.are_several || self.count >= MANY);
+        Some((client, self.last_forwarded.is_none_or(is_locked_out)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stanza_that_has_been_in_use_needs_more_than_one_stray_client() {
+        let [first, second] = [1, 2].map(|host| IpAddr::from([192, 0, 2, host]));
+        let (mut refusals, start) = (Refusals::default(), Instant::now());
+        refusals.refused(first, start);
+        assert_eq!(refusals.verdict(start), Some((first, true)));
+        refusals.forwarded(start);
+        let now = start + IDLE;
+        refusals.refused(first, now);
+        assert_eq!(refusals.verdict(now), Some((first, false)));
+        refusals.refused(second, now);
+        assert_eq!(refusals.verdict(now), Some((second, true)));
+        assert_eq!(refusals.verdict(now + MEMORY), None);
+    }
+}

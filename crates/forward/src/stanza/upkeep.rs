@@ -1,0 +1,171 @@
+//! Starts the stanzas of a server block, and follows the files and host names of their upstreams.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_problems::Reporter;
+use portolan_proto::{Name, Qname};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::lookup::Servers;
+use super::origin::{Origin, targets};
+use super::resolv_conf::CHECK_EVERY;
+use super::upstreams::Upstreams;
+use super::{Forward, monitor, upstreams};
+use crate::upstream::Upstream;
+
+/// How long the start waits for host names. Local names are not served in that time.
+const START_PATIENCE: Duration = Duration::from_millis(500);
+
+/// How long a reload waits for new host names. The previous configuration serves in that time.
+const RELOAD_PATIENCE: Duration = Duration::from_secs(4);
+
+/// A stanza that has read its files, but has not looked up its host names.
+#[derive(Debug)]
+pub struct Unstarted {
+    pub(super) forward: Arc<Forward>,
+    pub(super) origins: Vec<Origin>,
+}
+
+struct Upkeep {
+    forward: Weak<Forward>,
+    origins: Vec<Origin>,
+    block: Vec<Weak<Forward>>,
+    reporter: Reporter,
+}
+
+impl Unstarted {
+    /// Starts the stanzas of one server block, and waits briefly for their host names.
+    ///
+    /// `previous` are the stanzas that a reload replaces. Their addresses stay in use for the host
+    /// names and files that yield none at the moment.
+    pub async fn start(block: Vec<Self>, previous: &[Arc<Forward>]) -> Vec<Arc<Forward>> {
+        let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
+        let mut look_ups = Vec::new();
+        for Self {
+            forward,
+            mut origins,
+        } in block
+        {
+            inherit(&forward, &mut origins, previous);
+            let is_waiting = origins.iter().any(Origin::awaits_look_up);
+            let upkeep = Upkeep {
+                forward: Arc::downgrade(&forward),
+                origins,
+                block: stanzas.iter().map(Arc::downgrade).collect(),
+                reporter: Reporter::new(),
+            };
+            upkeep.publish(&forward);
+            let (done, look_up) = oneshot::channel();
+            look_ups.extend(is_waiting.then_some(look_up));
+            let trouble = Arc::clone(&forward.settings.trouble);
+            let monitor = monitor::run(Arc::downgrade(&forward), forward.scope.clone(), trouble);
+            let tasks = async {
+                tokio::join!(upkeep.run(done), monitor);
+            };
+            let token = forward.settings.token.clone();
+            forward
+                .context
+                .tracker
+                .spawn(token.run_until_cancelled_owned(Box::pin(tasks)));
+        }
+        let patience = if previous.is_empty() {
+            START_PATIENCE
+        } else {
+            RELOAD_PATIENCE
+        };
+        drop(timeout(patience, join_all(look_ups)).await);
+        stanzas
+    }
+}
+
+impl Upkeep {
+    /// Runs until the stanza is dropped. `done` is told when the first look-ups have ended.
+    async fn run(mut self, done: oneshot::Sender<()>) {
+        let mut done = Some(done);
+        loop {
+            let Some(forward) = self.forward.upgrade() else {
+                return;
+            };
+            let resolver = forward.config.resolver.clone();
+            drop(forward);
+            let servers = |name: &Name| Servers {
+                resolver: resolver.clone(),
+                upstreams: helpers(&self.block, name),
+            };
+            join_all(self.origins.iter_mut().map(|it| it.check(&servers))).await;
+            let Some(upstreams) = self.forward.upgrade().map(|it| self.publish(&it)) else {
+                return;
+            };
+            drop(done.take());
+            for upstream in upstreams.iter() {
+                upstream.transports.tidy().await;
+            }
+            drop(upstreams);
+            let due = self.origins.iter().filter_map(Origin::due);
+            sleep_until(due.fold(Instant::now() + CHECK_EVERY, Instant::min)).await;
+        }
+    }
+
+    /// Hands the state of the origins to the stanza and the registry, and returns the upstreams.
+    fn publish(&self, forward: &Forward) -> Arc<Vec<Arc<Upstream>>> {
+        let known = Arc::clone(forward.upstreams.load().all());
+        let now = upstreams(
+            &targets(&self.origins),
+            &known,
+            &forward.settings,
+            &forward.context,
+        );
+        let mut has_changed = !now
+            .iter()
+            .map(Arc::as_ptr)
+            .eq(known.iter().map(Arc::as_ptr));
+        if has_changed {
+            forward.upstreams.store(Arc::new(Upstreams::new(now)));
+        }
+        let unavailable: Vec<_> = self.origins.iter().filter_map(Origin::outage).collect();
+        has_changed |= !unavailable.is_empty() || !forward.unavailable.load().is_empty();
+        forward.unavailable.store(Arc::new(unavailable));
+        forward.origins.store(Arc::new(
+            self.origins.iter().filter_map(Origin::snapshot).collect(),
+        ));
+        super::origin::report(&self.origins, &forward.scope, &self.reporter);
+        if has_changed {
+            forward.settings.trouble.notify_one();
+        }
+        Arc::clone(forward.upstreams.load().all())
+    }
+}
+
+/// Takes over what the stanzas before a reload have learned.
+fn inherit(forward: &Forward, origins: &mut [Origin], previous: &[Arc<Forward>]) {
+    for old in previous.iter().filter(|old| old.scope == forward.scope) {
+        for origin in &mut *origins {
+            origin.inherit(&old.origins.load());
+        }
+        if old.config.allow_from == forward.config.allow_from {
+            let refusals = old.refusals().clone();
+            *forward.refusals() = refusals;
+        }
+    }
+}
+
+/// Returns the upstreams that can look up `name`, by stanza, beginning with the stanzas that
+/// forward it. Upstreams that are given by name are left out: none decides on its own address.
+fn helpers(block: &[Weak<Forward>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
+    let mut stanzas: Vec<_> = block.iter().filter_map(Weak::upgrade).collect();
+    stanzas.sort_by_key(|stanza| !stanza.claims(&Qname::from(name)));
+    let with_addresses = |stanza: &Arc<Forward>| {
+        let (origins, upstreams) = (stanza.origins.load(), stanza.upstreams.load());
+        let is_named = |it: &Upstream| origins.iter().any(|origin| origin.names(it.target().addr));
+        upstreams
+            .all()
+            .iter()
+            .filter(|it| !is_named(it))
+            .cloned()
+            .collect()
+    };
+    stanzas.iter().map(with_addresses).collect()
+}

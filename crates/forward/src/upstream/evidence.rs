@@ -1,0 +1,297 @@
+//! Decides whether an upstream that passes its health checks is of any use.
+//!
+//! Health counts every response as a sign of life, and only orders the upstreams. An upstream can
+//! be alive and still fail every query. Two findings tell that from a domain that is broken:
+//!
+//! - Control queries get error responses too. They ask for the forwarded zone itself, and for a
+//!   name that the upstream has answered before.
+//! - Queries for [`MANY_DOMAINS`] unrelated domains fail in a row. This finds a resolver that has
+//!   lost its own network and answers the control queries from its cache.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use portolan_proto::{Message, Name};
+use tokio::time::Instant;
+
+use crate::Question;
+use crate::upstream::error::Cause;
+
+/// The number of domains that have to fail in a row for the upstream to be at fault.
+const MANY_DOMAINS: usize = 5;
+
+/// How long a failure counts if nothing confirms or refutes it.
+const MEMORY: Duration = Duration::from_secs(60);
+
+/// The shortest time between two rounds of control queries.
+const CONTROL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long sockets have to be available again before their lack is over.
+const SOCKET_RECOVERY: Duration = Duration::from_secs(2);
+
+/// What the queries to one upstream have shown.
+#[derive(Debug, Default)]
+pub(crate) struct Evidence {
+    streak: Option<Streak>,
+    /// When the last streak ended. Queries that were sent before do not start a new one.
+    recovered: Option<Instant>,
+    known_good: Option<Question>,
+    last_control: Option<Instant>,
+    has_probe_failed: bool,
+    last_loop: Option<Instant>,
+    last_socket_error: Option<(Instant, Cause)>,
+}
+
+/// [`Evidence`] that a usable answer updates without a lock, unless something has failed.
+#[derive(Debug, Default)]
+pub(crate) struct SharedEvidence {
+    is_clean: AtomicBool,
+    evidence: Mutex<Evidence>,
+}
+
+/// The failures since the last usable answer.
+#[derive(Debug)]
+struct Streak {
+    cause: Cause,
+    last: Instant,
+    count: u64,
+    /// At most [`MANY_DOMAINS`].
+    domains: BTreeSet<Name>,
+    /// Failures that cannot be the fault of the name, such as a refused connection.
+    transport_errors: usize,
+    is_unchecked: bool,
+    is_confirmed: bool,
+}
+
+// === impl Evidence ===
+
+impl Evidence {
+    /// Records a failed query. `name` is `None` if another upstream has failed it before, because
+    /// a fallback upstream gets nothing but the queries for broken domains.
+    pub(crate) fn failed(
+        &mut self,
+        cause: &Cause,
+        name: Option<Name>,
+        sent: Instant,
+        now: Instant,
+    ) {
+        if self.recovered.is_some_and(|recovered| sent < recovered) {
+            return;
+        }
+        self.streak.take_if(|streak| !streak.is_live(now));
+        let streak = self.streak.get_or_insert_with(|| Streak {
+            cause: cause.clone(),
+            last: now,
+            count: 0,
+            domains: BTreeSet::new(),
+            transport_errors: 0,
+            is_unchecked: false,
+            is_confirmed: false,
+        });
+        (streak.cause, streak.last) = (cause.clone(), now);
+        streak.count += 1;
+        streak.is_unchecked |= matches!(cause, Cause::Unwell(_) | Cause::HopRcode(_));
+        if !cause.can_depend_on_name() {
+            streak.transport_errors = streak.transport_errors.saturating_add(1);
+        } else if streak.domains.len() < MANY_DOMAINS {
+            streak.domains.extend(name.map(domain));
+        }
+    }
+
+    /// Records the result of a health check. An outage that the checks have seen ends with them.
+    pub(crate) fn probed(&mut self, is_alive: bool, now: Instant) {
+        if std::mem::replace(&mut self.has_probe_failed, !is_alive) && is_alive {
+            self.recover(now);
+        }
+    }
+
+    /// Records a forwarding loop.
+    pub(crate) fn looped(&mut self, now: Instant) {
+        self.last_loop = Some(now);
+    }
+
+    /// Records that this host could not open a socket to the upstream.
+    pub(crate) fn lacked_socket(&mut self, cause: &Cause, now: Instant) {
+        self.last_socket_error = Some((now, cause.clone()));
+    }
+
+    /// Returns whether control queries are to be sent now. In a loop they would only circle.
+    pub(crate) fn begin_control(&mut self, now: Instant) -> bool {
+        let is_early = self
+            .last_control
+            .is_some_and(|last| now < last + CONTROL_INTERVAL);
+        if is_early || self.is_looping() {
+            return false;
+        }
+        let Some(streak) = &mut self.streak else {
+            return false;
+        };
+        let is_due = std::mem::take(&mut streak.is_unchecked) || streak.is_confirmed;
+        if is_due {
+            self.last_control = Some(now);
+        }
+        is_due
+    }
+
+    /// Returns a question that the upstream has answered.
+    pub(crate) fn known_good(&self) -> Option<Question> {
+        self.known_good.clone()
+    }
+
+    /// Records whether all control queries got error responses.
+    pub(crate) fn end_control(&mut self, have_failed: bool, now: Instant) {
+        match &mut self.streak {
+            Some(streak) if have_failed => streak.is_confirmed = true,
+            Some(streak) if streak.is_confirmed => self.recover(now),
+            _ => {}
+        }
+    }
+
+    /// Returns the last cause and the number of failures, if the upstream fails every query.
+    pub(crate) fn verdict(&self, now: Instant) -> Option<(Cause, u64)> {
+        let streak = self.streak.as_ref().filter(|streak| streak.is_live(now))?;
+        let is_broad = streak.domains.len() + streak.transport_errors >= MANY_DOMAINS;
+        (streak.is_confirmed || is_broad).then(|| (streak.cause.clone(), streak.count))
+    }
+
+    /// Returns whether a loop was found. It counts until a usable answer comes [`MEMORY`] later.
+    pub(crate) fn is_looping(&self) -> bool {
+        self.last_loop.is_some()
+    }
+
+    /// Returns why there is no socket to the upstream, if that is so.
+    pub(crate) fn socket_error(&self, now: Instant) -> Option<Cause> {
+        let (at, cause) = self.last_socket_error.as_ref()?;
+        (now < *at + MEMORY).then(|| cause.clone())
+    }
+
+    /// Returns whether the findings can change without another failure.
+    pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
+        self.streak.as_ref().is_some_and(|it| it.is_live(now))
+            || self.is_looping()
+            || self.socket_error(now).is_some()
+    }
+
+    fn answered(&mut self, question: Option<Question>, now: Instant) {
+        self.recover(now);
+        self.known_good = question.or_else(|| self.known_good.take());
+        self.last_loop.take_if(|at| now >= *at + MEMORY);
+        self.last_socket_error
+            .take_if(|(at, _)| now >= *at + SOCKET_RECOVERY);
+    }
+
+    fn recover(&mut self, now: Instant) {
+        self.streak = None;
+        self.recovered = Some(now);
+        self.has_probe_failed = false;
+    }
+
+    fn is_clean(&self) -> bool {
+        self.streak.is_none()
+            && self.known_good.is_some()
+            && self.last_loop.is_none()
+            && self.last_socket_error.is_none()
+    }
+}
+
+// === impl SharedEvidence ===
+
+impl SharedEvidence {
+    /// Records a usable answer.
+    #[inline]
+    pub(crate) fn answered(&self, message: &Message) {
+        if !self.is_clean.load(Ordering::Acquire) {
+            self.answered_after_failure(message);
+        }
+    }
+
+    /// Reads or changes the evidence.
+    pub(crate) fn with<R>(&self, change: impl FnOnce(&mut Evidence) -> R) -> R {
+        let mut evidence = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = change(&mut evidence);
+        self.is_clean.store(evidence.is_clean(), Ordering::Release);
+        result
+    }
+
+    #[cold]
+    fn answered_after_failure(&self, message: &Message) {
+        let question = message.question().and_then(|(qname, qtype, qclass)| {
+            let name = Name::from_wire(qname.as_wire()).ok()?;
+            Some(Question::new(&name, qtype, qclass))
+        });
+        self.with(|evidence| evidence.answered(question, Instant::now()));
+    }
+}
+
+// === impl Streak ===
+
+impl Streak {
+    fn is_live(&self, now: Instant) -> bool {
+        self.is_confirmed || now < self.last + MEMORY
+    }
+}
+
+/// Returns the last two labels of a name.
+fn domain(mut name: Name) -> Name {
+    while let Some(parent) = name.parent().filter(|_| name.label_count() > 2) {
+        name = parent;
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Rcode;
+
+    use super::*;
+
+    const SERVFAIL: Cause = Cause::Unwell(Rcode::SERVFAIL);
+
+    fn fail(evidence: &mut Evidence, pattern: &str, now: Instant) {
+        for number in 0..2 * MANY_DOMAINS {
+            let name = pattern.replace('#', &number.to_string()).parse().unwrap();
+            evidence.failed(&SERVFAIL, Some(name), now, now);
+        }
+    }
+
+    #[test]
+    fn one_domain_counts_only_while_control_queries_fail_too() {
+        let (mut evidence, mut now) = (Evidence::default(), Instant::now());
+        for have_failed in [false, true, false] {
+            fail(&mut evidence, "n#.broken.example.", now);
+            assert!(evidence.begin_control(now));
+            assert!(!evidence.begin_control(now));
+            evidence.end_control(have_failed, now);
+            assert_eq!(evidence.verdict(now).is_some(), have_failed);
+            now += CONTROL_INTERVAL;
+        }
+    }
+
+    #[test]
+    fn many_domains_count_until_an_answer_comes_or_time_passes() {
+        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        fail(&mut evidence, "www.d#.example.", now);
+        evidence.end_control(false, now);
+        assert!(evidence.verdict(now).is_some());
+        assert!(evidence.verdict(now + MEMORY).is_none());
+        evidence.answered(None, now);
+        assert!(evidence.verdict(now).is_none());
+    }
+
+    #[test]
+    fn fallback_queries_and_timeouts_of_a_past_outage_do_not_count() {
+        let (mut evidence, start) = (Evidence::default(), Instant::now());
+        let now = start + CONTROL_INTERVAL;
+        evidence.probed(false, start);
+        fail(&mut evidence, "d#.example.", start);
+        evidence.probed(true, now);
+        for number in 0..2 * MANY_DOMAINS {
+            let name = format!("d{number}.example.").parse().unwrap();
+            evidence.failed(&Cause::Timeout, Some(name), start, now);
+            evidence.failed(&SERVFAIL, None, now, now);
+        }
+        assert!(evidence.verdict(now).is_none());
+    }
+}
