@@ -90,8 +90,8 @@ fn what_the_server_would_refuse_here_is_a_warning() -> anyhow::Result<()> {
     }
 }
 .:5354 {
-    bind lo eth-none
-    whoami
+    bind lo eth-none 192.0.2.77
+    forward . ./gone.conf
 }
 ";
     fs::write(&corefile, text)?;
@@ -100,13 +100,13 @@ fn what_the_server_would_refuse_here_is_a_warning() -> anyhow::Result<()> {
     command.arg(&corefile).current_dir(directory.path());
     let ended = finish(command, "")?;
     ended.ensure_code(0)?;
-    for cause in [
-        "write tcp://192.0.2.4:2375",
-        "tls: missing.pem",
-        "\"eth-none\"",
-    ] {
+    for cause in ["write tcp://192.0.2.4:2375", "tls: missing.pem"] {
         let told = |line: &str| line.contains("would not start here") && line.contains(cause);
         ensure!(ended.stderr.lines().any(told), "{cause}: {ended:?}");
+    }
+    for awaited in ["eth-none", "192.0.2.77", "upstreams: ./gone.conf"] {
+        let told = format!("the server would wait for {awaited}");
+        ensure!(ended.stderr.contains(&told), "{awaited}: {ended:?}");
     }
     Ok(())
 }

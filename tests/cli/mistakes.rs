@@ -131,12 +131,8 @@ fn what_only_the_system_knows_is_an_error_of_the_start_too() -> anyhow::Result<(
     let ports = Ports::choose();
     for (directive, message) in [
         (
-            "bind eth-none",
-            "plugin/bind: Corefile:2:2: not a valid IP address or interface name: \"eth-none\"",
-        ),
-        (
-            "bind 192.0.2.77",
-            "bind: cannot assign requested address\nThis host has no such address",
+            "bind lo {\n except lo\n }",
+            "plugin/bind: Corefile:2:2: no address is left to listen on",
         ),
         (
             "loadbalance weighted nowhere",

@@ -71,7 +71,7 @@ fn what_a_signal_found_broken_is_not_told_again_by_the_timer() -> anyhow::Result
     for (text, count) in [
         (WATCHED.replace("hosts {", "hostss {"), 1.0),
         (
-            WATCHED.replace("bind 127.0.0.1", "bind 127.0.0.1 eth-none"),
+            WATCHED.replace("bind 127.0.0.1", "bind 127.0.0.1 {\n except lo\n }"),
             2.0,
         ),
     ] {
@@ -113,16 +113,16 @@ fn what_cannot_be_opened_leaves_everything_as_it_was() -> anyhow::Result<()> {
     let taken = free_port();
     let other = UdpSocket::bind((Ipv4Addr::LOCALHOST, taken))?;
     let free = free_port();
-    // No address of this host.
-    let health = format!("health 192.0.2.77:{free}");
+    // The server itself answers DNS there.
+    let health = "health 127.0.0.1:@dns";
     let metrics = format!("prometheus 127.0.0.1:{free}");
     let broken = [
         // The first port is free, the second is not.
         format!("{WATCHED}.:{taken} {{\n bind 127.0.0.1\n whoami\n}}\n"),
         WATCHED
-            .replace("health 127.0.0.1:@health", &health)
+            .replace("health 127.0.0.1:@health", health)
             .replace("prometheus 127.0.0.1:@metrics", &metrics),
-        WATCHED.replace("bind 127.0.0.1", "bind 127.0.0.1 eth-none"),
+        WATCHED.replace("bind 127.0.0.1", "bind 127.0.0.1 {\n except lo\n }"),
         WATCHED.replace(
             "reload 2s 0s",
             "reload 2s 0s\n loadbalance weighted nowhere",

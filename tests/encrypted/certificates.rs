@@ -177,13 +177,13 @@ fn check_says_which_clients_will_refuse_a_certificate() -> anyhow::Result<()> {
             &[NAME][..],
             Validity::Current,
             "file gone key.pem",
-            "would not start here: gone: No such",
+            "would wait for a certificate: gone: No such",
         ),
         (
             &[NAME],
             Validity::Current,
             "file cert.pem other.pem",
-            "would not start here: cert.pem: its certificate does not belong to the key in other.pem",
+            "would wait for a certificate: cert.pem: its certificate does not belong to the key in other.pem",
         ),
         (
             &[NAME],

@@ -1,1 +1,186 @@
-//! Problems of listeners.
+//! Addresses that are not there yet, certificates, and dnstap.
+
+use std::fs;
+use std::net::TcpListener;
+
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Client;
+use portolan_testkit::netns::{self, Namespace};
+use portolan_testkit::process::{Launch, Signal, free_port};
+use portolan_testkit::tls::{Authority, Identity, Validity};
+
+use super::forward::{corefile, reload};
+use super::{await_cleared, await_raised};
+use crate::cli::site::Site;
+use crate::console::lists::told;
+use crate::support::{needs, skip};
+
+const NAME: &str = "dns.example.org";
+
+#[test]
+fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
+    isolated(|ip| {
+        let site = Site::start(&corefile(
+            "bind 127.0.0.53 ::1\nready 127.0.0.53:@ready\nwhoami",
+        ))?;
+        await_raised(&site, "address_missing", "127.0.0.53")?;
+        ip("address add 127.0.0.53/32 dev lo")?;
+        ip("address add ::1/128 dev lo nodad")?;
+        await_cleared(&site, "address_missing")?;
+        ensure_served(&site, "127.0.0.53")?;
+        ensure_served(&site, "[::1]")?;
+        site.await_count("endpoint listening on 127.0.0.53", 1)?;
+
+        ip("address del 127.0.0.53/32 dev lo")?;
+        await_raised(&site, "address_missing", "standby")?;
+        ensure!(told(&site, "status")?["state"] == "healthy");
+        Ok(())
+    })
+}
+
+#[test]
+fn an_interface_is_served_once_it_exists_and_has_an_address() -> anyhow::Result<()> {
+    isolated(|ip| {
+        let site = Site::start(".:@dns {\n bind lan0\n health 127.0.0.1:@health\n whoami\n}\n")?;
+        await_raised(&site, "interface_missing", "lan0")?;
+        await_raised(&site, "no_listener", "lan0")?;
+        ip("link add lan0 up type veth peer name lan1")?;
+        await_cleared(&site, "interface_missing")?;
+        await_raised(&site, "address_missing", "lan0")?;
+        ip("address add 127.0.0.53/32 dev lan0")?;
+        await_cleared(&site, "no_listener")?;
+        site.await_count("listening on the new addresses", 1)?;
+        ensure_served(&site, "127.0.0.53")?;
+
+        ip("address add 127.0.0.54/32 dev lan1")?;
+        let rival = TcpListener::bind(("127.0.0.54", site.ports.dns))?;
+        ip("address add 127.0.0.54/32 dev lan0")?;
+        await_raised(&site, "bind_failed", "already in use")?;
+        drop(rival);
+        await_cleared(&site, "bind_failed")?;
+        ensure_served(&site, "127.0.0.54")
+    })
+}
+
+#[test]
+fn changed_socket_options_are_a_notice() -> anyhow::Result<()> {
+    let site = Site::start(&corefile("multisocket 1\nwhoami"))?;
+    site.rewrite(&corefile("multisocket 2\nwhoami"))?;
+    reload(&site)?;
+    await_raised(&site, "socket_options_pending", "Restart")?;
+    site.rewrite(&corefile("multisocket 1\nwhoami"))?;
+    reload(&site)?;
+    await_cleared(&site, "socket_options_pending")
+}
+
+#[test]
+fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
+    let (old, new) = (
+        Identity::self_signed(&[NAME])?,
+        Identity::self_signed(&[NAME])?,
+    );
+    let cut: String = new.key.chars().take(60).collect();
+    for (key, cause) in [
+        (Some(&old.key), "does not belong to the key"),
+        (Some(&cut), "key.pem"),
+        (None, "Create the file"),
+    ] {
+        let site = Site::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
+            let launch = launch.file("cert.pem", &new.certificate);
+            key.iter()
+                .fold(launch, |launch, key| launch.file("key.pem", key))
+        })?;
+        await_raised(&site, "no_certificate", cause)?;
+        ensure_served(&site, "127.0.0.1")?;
+        install(&site, &new)?;
+        await_cleared(&site, "no_certificate")?;
+        site.await_count("certificate loaded", 1)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::Result<()> {
+    let (authority, port) = (Authority::new()?, free_port());
+    let good = authority.issue(&[NAME], Validity::Current)?;
+    let site = Site::start_with(&encrypted(port, "key.pem"), |launch, _| {
+        launch
+            .file("cert.pem", &good.certificate)
+            .file("key.pem", &good.key)
+    })?;
+    fs::File::create(site.process.directory().join("cert.pem"))?.set_len(17 << 20)?;
+    await_raised(&site, "bad_certificate_file", "16 MiB")?;
+    install(&site, &authority.issue(&[NAME], Validity::Expired)?)?;
+    await_cleared(&site, "bad_certificate_file")?;
+    await_raised(&site, "certificate_expired", NAME)?;
+    install(&site, &authority.issue(&[NAME], Validity::Future)?)?;
+    await_cleared(&site, "certificate_expired")?;
+    await_raised(&site, "certificate_not_yet_valid", "clock")?;
+    install(&site, &authority.issue(&[NAME], Validity::Expiring)?)?;
+    await_cleared(&site, "certificate_not_yet_valid")?;
+    await_raised(&site, "certificate_expiring", NAME)?;
+    install(&site, &good)?;
+    await_cleared(&site, "certificate_expiring")?;
+
+    // A wrong path must not take the certificate from a listener that works.
+    site.rewrite(&encrypted(port, "typo.pem"))?;
+    site.process.signal(Signal::SIGUSR1)?;
+    site.await_count("the old configuration stays", 1)
+}
+
+#[test]
+fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<()> {
+    if !needs(&["fstrm_capture"]) {
+        return Ok(());
+    }
+    let port = free_port();
+    let site = Site::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
+    await_raised(&site, "dnstap_fails", "a collector listens")?;
+    let arguments = format!("-t protobuf:dnstap.Dnstap -w tap -a 127.0.0.1 -p {port}");
+    let _collector = Launch::new("fstrm_capture")
+        .args(arguments.split(' '))
+        .start()?;
+    await_cleared(&site, "dnstap_fails")
+}
+
+/// Runs a test in a network of its own, whose only address is 127.0.0.1. The test gets a function
+/// that runs `ip` there.
+fn isolated(
+    test: impl FnOnce(&dyn Fn(&str) -> anyhow::Result<()>) -> anyhow::Result<()> + Send,
+) -> anyhow::Result<()> {
+    if let Err(error) = netns::check() {
+        skip(&format!("{error:#}"));
+        return Ok(());
+    }
+    let namespace = Namespace::new()?;
+    let ip = |line: &str| {
+        let command: Vec<&str> = ["ip"].into_iter().chain(line.split(' ')).collect();
+        namespace.run(&command, "").map(drop)
+    };
+    ip("link set lo up")?;
+    ip("address flush dev lo")?;
+    ip("address add 127.0.0.1/32 dev lo")?;
+    namespace.enter(|| test(&ip))
+}
+
+fn ensure_served(site: &Site, host: &str) -> anyhow::Result<()> {
+    let address = format!("{host}:{}", site.ports.dns).parse()?;
+    for client in [Client::udp(address), Client::tcp(address)] {
+        client.query("www.example.org", RecordType::A)?;
+    }
+    Ok(())
+}
+
+fn encrypted(port: u16, key: &str) -> String {
+    format!(
+        "tls://.:{port} {}",
+        corefile(&format!("tls cert.pem {key}\nwhoami"))
+    )
+}
+
+fn install(site: &Site, identity: &Identity) -> anyhow::Result<()> {
+    let directory = site.process.directory();
+    fs::write(directory.join("cert.pem"), &identity.certificate)?;
+    Ok(fs::write(directory.join("key.pem"), &identity.key)?)
+}

@@ -15,6 +15,7 @@ mod files;
 mod flaw;
 mod key_log;
 mod origin;
+mod problems;
 mod server;
 mod store;
 mod traefik;

@@ -76,11 +76,11 @@ impl Origin {
 /// Reads a certificate from two files.
 fn pair(certificate: &Path, key: &Path, open: &mut OpenFiles) -> Entry {
     let files = Identity { certificate, key };
-    let parse =
-        |chain: Vec<u8>, open: &mut OpenFiles| Certificate::parse(files, &chain, &open.read(key)?);
+    // Both are opened even if one is missing, while the process may still be root.
+    let (chain, key) = (open.read(certificate), open.read(key));
     Entry {
         id: certificate.display().to_string(),
-        certificate: open.read(certificate).and_then(|chain| parse(chain, open)),
+        certificate: chain.and_then(|chain| Certificate::parse(files, &chain, &key?)),
     }
 }
 

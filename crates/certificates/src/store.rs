@@ -5,12 +5,14 @@ use std::sync::Mutex;
 use std::sync::PoisonError;
 
 use arc_swap::ArcSwap;
+use portolan_problems::Reporter;
 
 use crate::Certificate;
 use crate::LoadError;
 use crate::Origin;
 use crate::files::OpenFiles;
 use crate::files::Stamp;
+use crate::problems;
 
 /// The certificates of one origin. What cannot be used never replaces what can.
 #[derive(Debug)]
@@ -21,6 +23,8 @@ pub struct Store {
     certificates: ArcSwap<Vec<(String, Arc<Certificate>)>>,
     /// What is known of the files.
     seen: Mutex<Seen>,
+    /// Holds the problem of files that cannot be loaded.
+    reporter: Reporter,
 }
 
 /// What came of a look at the files.
@@ -30,6 +34,10 @@ pub(crate) struct Refreshed {
     pub(crate) renewed: Vec<Arc<Certificate>>,
     /// What cannot be used.
     pub(crate) errors: Vec<LoadError>,
+    /// Why a store that has never had a certificate still has none, if that is no error.
+    pub(crate) waiting: Option<LoadError>,
+    /// Whether the files were read, and all could be used.
+    pub(crate) is_sound: bool,
 }
 
 /// What is known of the files of an origin.
@@ -52,6 +60,7 @@ impl Store {
             origin,
             certificates: ArcSwap::default(),
             seen: Mutex::default(),
+            reporter: Reporter::new(),
         };
         let mut seen = Seen::default();
         seen.stamps = store.origin.stamps(&seen.open);
@@ -69,6 +78,36 @@ impl Store {
     pub fn certificates(&self) -> Vec<Arc<Certificate>> {
         let certificates = self.certificates.load();
         certificates.iter().map(|(_, it)| Arc::clone(it)).collect()
+    }
+
+    /// Raises the problem for an error of a reading, or clears it if there is none.
+    pub(crate) fn report(&self, error: Option<&LoadError>) {
+        let is_empty = self.certificates.load().is_empty();
+        let problem = error.map(|error| problems::unloadable(&self.origin, is_empty, error));
+        let error = error.map(tracing::field::display);
+        for kind in [problems::NO_CERTIFICATE, problems::BAD_CERTIFICATE_FILE] {
+            let problem = problem.clone().filter(|problem| problem.kind == kind);
+            self.reporter.replace_with(kind, problem, |problem| {
+                let (problem, hint) = (problem.kind.code, &problem.remedy);
+                if is_empty {
+                    tracing::warn!(
+                        plugin = "tls",
+                        error,
+                        problem,
+                        hint,
+                        "waiting for a certificate"
+                    );
+                } else {
+                    tracing::error!(
+                        plugin = "tls",
+                        error,
+                        problem,
+                        hint,
+                        "cannot load a certificate, keeping the last"
+                    );
+                }
+            });
+        }
     }
 
     /// Reads the files again if they have changed. Errors are given once, when the files have
@@ -95,7 +134,10 @@ impl Store {
         let entries = match self.origin.read(open) {
             Ok(entries) => entries,
             // Traefik writes its account before its first certificate.
-            Err(LoadError::Empty(_)) if is_waiting => return refreshed,
+            Err(error @ LoadError::Empty(_)) if is_waiting => {
+                refreshed.waiting = Some(error);
+                return refreshed;
+            }
             Err(error) => {
                 refreshed.errors.push(error);
                 return refreshed;
@@ -121,6 +163,7 @@ impl Store {
             }
         }
         self.certificates.store(Arc::new(new));
+        refreshed.is_sound = refreshed.errors.is_empty();
         refreshed
     }
 }

@@ -1,6 +1,7 @@
 //! Follows the files of all stores, and the time that their certificates have left.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ use std::sync::Weak;
 use std::time::Duration;
 use std::time::SystemTime;
 
+use portolan_problems::Reporter;
 use prometheus::GaugeVec;
 use prometheus::Opts;
 use prometheus::Registry;
@@ -30,6 +32,7 @@ use crate::KeyFile;
 use crate::LoadError;
 use crate::Origin;
 use crate::Store;
+use crate::problems;
 
 /// Follows stores for as long as somebody uses them. A store outlives a reload, by which time
 /// its files may be closed to the process.
@@ -39,8 +42,10 @@ pub struct Watcher {
     stores: Mutex<Vec<Weak<Store>>>,
     /// The files of `keylog`, which outlive a reload for the same reason.
     key_files: Mutex<BTreeMap<PathBuf, Weak<KeyFile>>>,
-    /// The flaw that was logged last, by label of the certificate.
-    logged: Mutex<BTreeMap<String, Option<Flaw>>>,
+    /// The labels of the certificates that the metric has.
+    measured: Mutex<BTreeSet<String>>,
+    /// Holds the problems of certificates that are not valid, or soon will not be.
+    reporter: Reporter,
     /// `portolan_tls_certificate_expiry_seconds`
     expiry: GaugeVec,
     /// Starts the task with the first store.
@@ -73,7 +78,8 @@ impl Watcher {
         Ok(Arc::new(Self {
             stores: Mutex::default(),
             key_files: Mutex::default(),
-            logged: Mutex::default(),
+            measured: Mutex::default(),
+            reporter: Reporter::new(),
             expiry,
             start: Once::new(),
             tasks: tasks.clone(),
@@ -85,18 +91,24 @@ impl Watcher {
     ///
     /// # Errors
     ///
-    /// If it has no certificate, and is not [that of a proxy](Origin::is_proxy).
-    pub fn follow(self: &Arc<Self>, origin: Origin) -> Result<Arc<Store>, LoadError> {
+    /// If the origin is new and cannot be loaded although it `is_required`. That of
+    /// [a proxy](Origin::is_proxy) never is.
+    pub fn follow(
+        self: &Arc<Self>,
+        origin: Origin,
+        is_required: bool,
+    ) -> Result<Arc<Store>, LoadError> {
         if let Some(known) = self.stores().into_iter().find(|it| *it.origin() == origin) {
             return Ok(known);
         }
-        let (store, errors) = Store::load(origin);
-        for error in errors {
-            if !store.origin().is_proxy() {
-                return Err(error);
-            }
-            warn!(plugin = "tls", %error, "waiting for a certificate");
+        let (store, mut errors) = Store::load(origin);
+        if is_required
+            && !store.origin().is_proxy()
+            && let Some(error) = errors.pop()
+        {
+            return Err(error);
         }
+        store.report(errors.first());
         let store = Arc::new(store);
         lock(&self.stores).push(Arc::downgrade(&store));
         self.start.call_once(|| {
@@ -146,8 +158,9 @@ impl Watcher {
                     "certificate loaded"
                 );
             }
-            for error in refreshed.errors {
-                error!(plugin = "tls", %error, "cannot load a certificate, keeping the last");
+            let error = refreshed.errors.first().or(refreshed.waiting.as_ref());
+            if refreshed.is_sound || error.is_some() {
+                store.report(error);
             }
             certificates.extend(store.certificates());
         }
@@ -162,24 +175,38 @@ impl Watcher {
         );
     }
 
-    /// Tells the metric how long certificates last, and the log once if that is short.
+    /// Tells the metric how long certificates last, and raises problems if that is short.
     fn report(&self, certificates: &BTreeMap<String, Arc<Certificate>>, now: SystemTime) {
-        let mut logged = lock(&self.logged);
-        for (gone, _) in logged.extract_if(.., |name, _| !certificates.contains_key(name)) {
+        let mut measured = lock(&self.measured);
+        for gone in measured.extract_if(.., |name| !certificates.contains_key(name)) {
             drop(self.expiry.remove_label_values(&[gone]));
         }
+        let mut raised = Vec::new();
         for (name, certificate) in certificates {
             let left = certificate.left(now).as_secs_f64().floor();
             self.expiry.with_label_values(&[name]).set(left);
-            let flaw = Flaw::of_time(certificate, now);
-            let is_new = logged.insert(name.clone(), flaw) != Some(flaw);
-            match flaw.filter(|_| is_new) {
-                Some(reason @ Flaw::Expiring(_)) => {
-                    warn!(plugin = "tls", name, %reason, "certificate expires soon");
+            measured.insert(name.clone());
+            let Some(reason) = Flaw::of_time(certificate, now) else {
+                continue;
+            };
+            let problem = problems::untimely(name, reason);
+            raised.push((problem.kind, name.as_str()));
+            self.reporter.raise_with(problem, |problem| {
+                let (problem, hint) = (problem.kind.code, &problem.remedy);
+                if matches!(reason, Flaw::Expiring(_)) {
+                    warn!(plugin = "tls", name, %reason, problem, hint, "certificate expires soon");
+                } else {
+                    error!(plugin = "tls", name, %reason, problem, hint, "certificate is not valid");
                 }
-                Some(reason) => error!(plugin = "tls", name, %reason, "certificate is not valid"),
-                None => {}
-            }
+            });
+        }
+        for kind in [
+            problems::CERTIFICATE_EXPIRED,
+            problems::CERTIFICATE_NOT_YET_VALID,
+            problems::CERTIFICATE_EXPIRING,
+        ] {
+            self.reporter
+                .retain(kind, |name| raised.contains(&(kind, name)));
         }
     }
 

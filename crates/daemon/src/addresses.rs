@@ -14,13 +14,28 @@ use portolan_server::{self as server, ListenAddr};
 
 use crate::place::Place;
 
-/// The listeners of a server block on `port`: all addresses of the host
-/// without a `bind`, else those it names as they are now, each with the first
-/// `bind` that names it.
+/// Returns the [listeners](listeners_among) for the addresses that the host has now.
 pub(crate) fn listeners(
     bind: &[Located<Bind>],
     scheme: Scheme,
     port: u16,
+) -> anyhow::Result<BTreeMap<ListenAddr, Option<Place>>> {
+    let interfaces = if bind.is_empty() {
+        Vec::new()
+    } else {
+        interfaces()?
+    };
+    listeners_among(bind, scheme, port, &interfaces)
+}
+
+/// The listeners of a server block on `port`: all addresses of the host
+/// without a `bind`, else those it names among `interfaces`, each with the first
+/// `bind` that names it. There are none while its interfaces have no addresses.
+pub(crate) fn listeners_among(
+    bind: &[Located<Bind>],
+    scheme: Scheme,
+    port: u16,
+    interfaces: &[OwnAddress],
 ) -> anyhow::Result<BTreeMap<ListenAddr, Option<Place>>> {
     let with_scheme = |address: ListenAddr| ListenAddr {
         scheme: match scheme {
@@ -40,24 +55,29 @@ pub(crate) fn listeners(
         };
         return Ok(BTreeMap::from([(with_scheme(all), None)]));
     }
-    let interfaces = interfaces()?;
     let mut found = BTreeMap::new();
-    let resolve = |directive: &Located<Bind>, targets: &[BindTarget]| {
-        resolve_all(targets, &interfaces, port).with_context(|| place(directive).to_string())
+    let resolve = |targets: &[BindTarget]| -> Vec<ListenAddr> {
+        targets
+            .iter()
+            .flat_map(|target| resolve(target, interfaces, port))
+            .collect()
     };
+    let mut is_complete = true;
     for directive in bind {
-        for address in resolve(directive, &directive.addresses)? {
+        let is_there = |target| !resolve(std::slice::from_ref(target)).is_empty();
+        is_complete &= directive.addresses.iter().all(is_there);
+        for address in resolve(&directive.addresses) {
             let first = || Some(place(directive));
             found.entry(with_scheme(address)).or_insert_with(first);
         }
     }
     for directive in bind {
-        for address in resolve(directive, &directive.except)? {
+        for address in resolve(&directive.except) {
             found.remove(&with_scheme(address));
         }
     }
     match bind.first() {
-        Some(first) if found.is_empty() => {
+        Some(first) if found.is_empty() && is_complete => {
             anyhow::bail!("{}: no address is left to listen on", place(first))
         }
         _ => Ok(found),
@@ -77,25 +97,8 @@ fn place(directive: &Located<Bind>) -> Place {
     Place::of("bind", directive)
 }
 
-/// The addresses that the words of a `bind` stand for.
-fn resolve_all(
-    targets: &[BindTarget],
-    interfaces: &[OwnAddress],
-    port: u16,
-) -> anyhow::Result<Vec<ListenAddr>> {
-    let mut all = Vec::new();
-    for target in targets {
-        all.extend(resolve(target, interfaces, port)?);
-    }
-    Ok(all)
-}
-
 /// The addresses that one word of `bind` stands for.
-fn resolve(
-    target: &BindTarget,
-    interfaces: &[OwnAddress],
-    port: u16,
-) -> anyhow::Result<Vec<ListenAddr>> {
+fn resolve(target: &BindTarget, interfaces: &[OwnAddress], port: u16) -> Vec<ListenAddr> {
     let listen = |ip: IpAddr, scope: u32| ListenAddr {
         ip: Some(ip),
         scope,
@@ -106,35 +109,25 @@ fn resolve(
         BindTarget::Address {
             address,
             scope: None,
-        } => Ok(vec![listen(*address, 0)]),
+        } => vec![listen(*address, 0)],
         BindTarget::Address {
             address,
             scope: Some(name),
-        } => {
-            let index = match name.parse() {
-                Ok(index) => index,
-                Err(_) => if_nametoindex(name.as_str())
-                    .with_context(|| format!("no interface {name:?}"))?,
-            };
-            Ok(vec![listen(*address, index)])
-        }
-        BindTarget::Interface(name) => {
-            let found: Vec<_> = interfaces
-                .iter()
-                .filter(|own| own.interface == *name)
-                .map(|own| {
-                    let index = || if_nametoindex(own.interface.as_str()).unwrap_or(0);
-                    let scope = is_link_local(own.address).then(index);
-                    listen(own.address, scope.unwrap_or(0))
-                })
-                .collect();
-            anyhow::ensure!(
-                !found.is_empty(),
-                "not a valid IP address or interface name: {name:?}"
-            );
-            Ok(found)
-        }
+        } => Vec::from_iter(interface_index(name).map(|index| listen(*address, index))),
+        BindTarget::Interface(name) => interfaces
+            .iter()
+            .filter(|own| own.interface == *name)
+            .map(|own| {
+                let scope = is_link_local(own.address).then(|| interface_index(name));
+                listen(own.address, scope.flatten().unwrap_or(0))
+            })
+            .collect(),
     }
+}
+
+/// Returns the index of an interface that is given by name or by number, if it exists.
+pub(crate) fn interface_index(name: &str) -> Option<u32> {
+    if_nametoindex(name).ok().or_else(|| name.parse().ok())
 }
 
 /// Every address of every interface.
@@ -165,7 +158,7 @@ fn ip(address: &SockaddrStorage) -> Option<IpAddr> {
 }
 
 /// Whether an address is meaningful only on its own link.
-fn is_link_local(ip: IpAddr) -> bool {
+pub(crate) fn is_link_local(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(v6) if v6.is_unicast_link_local())
 }
 
@@ -203,19 +196,15 @@ mod tests {
 
     #[test]
     fn what_cannot_be_listened_on_names_its_bind() {
-        for (bind, expected) in [
-            (
-                bind("eth99", &[]),
-                "plugin/bind: Corefile:1:1: not a valid IP address or interface name: \"eth99\"",
-            ),
-            (
-                bind("lo", &["lo"]),
-                "plugin/bind: Corefile:1:1: no address is left to listen on",
-            ),
-        ] {
-            let error = listeners(&[bind], Scheme::Dns, 54).unwrap_err();
-            assert_eq!(format!("{error:#}"), expected);
-        }
+        let error = listeners(&[bind("lo", &["lo"])], Scheme::Dns, 54).unwrap_err();
+        let expected = "plugin/bind: Corefile:1:1: no address is left to listen on";
+        assert_eq!(format!("{error:#}"), expected);
+    }
+
+    #[test]
+    fn an_interface_that_is_missing_has_no_listeners() {
+        let all = listeners(&[bind("eth99", &[])], Scheme::Dns, 54).unwrap();
+        assert!(all.is_empty(), "{all:?}");
     }
 
     /// A `bind` with one interface, and those it leaves out.

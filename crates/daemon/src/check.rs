@@ -9,12 +9,13 @@ mod finding;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::File;
-use std::net::UdpSocket;
 use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use portolan_config::{Bind, Config, Forward, Loaded, Located, Position, Scheme, Warning};
+use portolan_config::{
+    Bind, Config, Forward, Loaded, Located, Position, Scheme, Upstream, Warning,
+};
 use prometheus::Registry;
 
 use crate::check::finding::Finding;
@@ -23,7 +24,7 @@ use crate::load::{LoadError, Origin};
 use crate::pipeline::check_zones;
 use crate::source::Directives;
 use crate::terminal::{complain, print};
-use crate::{addresses, dnssec, dnstap, translate};
+use crate::{addresses, bindings, dnssec, dnstap, translate};
 
 /// What is said of a configuration that is wrong only in this environment.
 const REFUSED: &str = "the server would not start here";
@@ -84,6 +85,18 @@ fn doubts(loaded: &Loaded) -> Vec<Finding> {
     // A file may be that of several zones.
     let mut told = BTreeSet::new();
     for block in &loaded.config.blocks {
+        if let Some(bind) = block.bind.first() {
+            findings.extend(bindings::doubts(&block.bind).into_iter().map(|message| {
+                let position = bind.position.clone();
+                Finding::from(&Warning { position, message })
+            }));
+        }
+        for forward in &block.forward {
+            findings.extend(unreadable_upstreams(forward).map(|message| {
+                let position = forward.position.clone();
+                Finding::from(&Warning { position, message })
+            }));
+        }
         if let Some(tls) = &block.tls {
             findings.extend(certificates::doubts(tls).into_iter().map(|message| {
                 let position = tls.position.clone();
@@ -137,15 +150,23 @@ fn refused_here(config: &Config) -> Vec<(Position, anyhow::Error)> {
     refused
 }
 
-/// Finds the addresses of `bind` on this host. The system chooses the port: the
-/// right one may be in use by the server that runs.
+/// Fails if `except` leaves no address of `bind`.
 fn listen_here(bind: &[Located<Bind>]) -> anyhow::Result<()> {
-    for address in addresses::listeners(bind, Scheme::Dns, 0)?.into_keys() {
-        if let (Some(ip), 0) = (address.ip, address.scope) {
-            UdpSocket::bind((ip, 0)).with_context(|| format!("bind {ip}"))?;
-        }
-    }
-    Ok(())
+    addresses::listeners(bind, Scheme::Dns, 0).map(drop)
+}
+
+/// Says which files of upstreams cannot be opened.
+fn unreadable_upstreams(forward: &Forward) -> impl Iterator<Item = String> {
+    forward.to.iter().filter_map(|upstream| {
+        let Upstream::ResolvConf(path) = upstream else {
+            return None;
+        };
+        let error = File::open(path).err()?;
+        Some(format!(
+            "the server would wait for upstreams: {}: {error}",
+            path.display()
+        ))
+    })
 }
 
 /// Opens the files of `tls`.

@@ -54,9 +54,8 @@ impl Generation {
     ///
     /// # Errors
     ///
-    /// What only the running system can tell: an upstream name that cannot be
-    /// resolved, an interface that is not there, a file of weights that cannot
-    /// be read.
+    /// What only the running system can tell: a file of weights or of CA certificates that
+    /// cannot be read, for example.
     pub(crate) async fn prepare(
         &self,
         config: &Config,

@@ -9,6 +9,7 @@
 mod addresses;
 mod ask;
 mod at_work;
+mod bindings;
 mod builder;
 mod check;
 mod clash;

@@ -9,9 +9,13 @@ use portolan_server::{Designated, ListenAddr};
 use portolan_transport::{authorities, system_authorities};
 
 /// TLS as a directive has it, with certificates that are followed; `None` if it is off.
+///
+/// A new listener waits for a certificate that cannot be loaded yet. For one that `is_running` that
+/// is an error, so that a reload with a wrong path does not take its certificate away.
 pub(crate) fn serve(
     directive: &Tls,
     watcher: &Arc<Watcher>,
+    is_running: bool,
 ) -> anyhow::Result<Option<Arc<ServerTls>>> {
     if directive.is_off() {
         return Ok(None);
@@ -19,7 +23,7 @@ pub(crate) fn serve(
     let stores = directive
         .certificates
         .iter()
-        .map(|it| watcher.follow(origin(it)));
+        .map(|it| watcher.follow(origin(it), is_running));
     let mut tls = ServerTls::new(stores.collect::<Result<_, _>>()?, client_auth(directive)?)?;
     if let Some(path) = &directive.keylog {
         let file = watcher.key_file(path);

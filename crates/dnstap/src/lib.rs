@@ -10,6 +10,7 @@ mod file;
 mod frame;
 mod message;
 mod output;
+mod problems;
 mod socket;
 
 pub use message::Exchange;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::mem;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
@@ -11,6 +12,7 @@ use std::sync::PoisonError;
 use std::sync::Weak;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use portolan_transport::Address;
 use portolan_transport::Backoff;
 use prometheus::IntCounter;
@@ -24,6 +26,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::file::FrameFile;
 use crate::frame::Control;
+use crate::problems::DNSTAP_FAILS;
+use crate::problems::dnstap_fails;
 use crate::socket::Collector;
 
 /// The outputs of a process: one for each destination, whatever blocks and reloads name it.
@@ -83,8 +87,10 @@ struct Writer {
     name: String,
     /// What waits to be written.
     buffer: Arc<Buffer>,
-    /// Whether a failure has been logged, and nothing was written since.
+    /// Whether the destination fails.
     is_failing: bool,
+    /// Holds the problem while it does.
+    reporter: Reporter,
     /// Ends it.
     stop: CancellationToken,
 }
@@ -136,6 +142,7 @@ impl Outputs {
             name: name.to_owned(),
             buffer: Arc::clone(&buffer),
             is_failing: false,
+            reporter: Reporter::new(),
             stop: stop.clone(),
         };
         match destination {
@@ -188,7 +195,7 @@ impl Writer {
             };
             file = back;
             if let Err(error) = self.count(written, exchanges) {
-                self.report(&error);
+                self.report(true, &error);
             }
         }
         // Readers do without the STOP if they have to.
@@ -204,7 +211,7 @@ impl Writer {
                 if !self.is_failing {
                     backoff.reset();
                 }
-                self.report(&error);
+                self.report(false, &error);
                 sleep(backoff.next(rand::random())).await;
             }
         };
@@ -221,11 +228,16 @@ impl Writer {
     /// Writes to one connection.
     async fn stream(&mut self, address: &Address) -> io::Result<()> {
         let mut collector = Collector::connect(address).await?;
+        let mut settled = pin!(sleep(SETTLING));
         loop {
             let batch = tokio::select! {
                 biased;
                 error = collector.closed() => return Err(error),
                 batch = self.next() => batch,
+                () = &mut settled, if self.is_failing => {
+                    self.recovered();
+                    continue;
+                }
             };
             let Some(batch) = batch else {
                 // Some collectors hang up without a FINISH.
@@ -256,19 +268,29 @@ impl Writer {
     /// Notes what became of a batch.
     fn count(&mut self, written: io::Result<()>, exchanges: u64) -> io::Result<()> {
         match written {
-            Ok(()) => self.is_failing = false,
+            Ok(()) => self.recovered(),
             Err(_) => self.buffer.dropped.inc_by(exchanges),
         }
         written
     }
 
-    /// Logs the first of several failures in a row.
-    fn report(&mut self, error: &io::Error) {
-        if !mem::replace(&mut self.is_failing, true) {
-            tracing::warn!(plugin = "dnstap", to = self.name, %error, "cannot write dnstap");
+    fn report(&mut self, is_file: bool, error: &io::Error) {
+        self.is_failing = true;
+        self.reporter.raise_with(dnstap_fails(&self.name, is_file, error), |problem| {
+            let (problem, hint) = (problem.kind.code, &problem.remedy);
+            tracing::warn!(plugin = "dnstap", to = self.name, %error, problem, hint, "cannot write dnstap");
+        });
+    }
+
+    fn recovered(&mut self) {
+        if mem::take(&mut self.is_failing) {
+            self.reporter.clear(DNSTAP_FAILS, &self.name);
         }
     }
 }
+
+/// How long a connection has to last for the collector to count as working, if nothing is written.
+const SETTLING: Duration = Duration::from_secs(1);
 
 /// How long to wait after a collector has failed once.
 const FIRST_RETRY: Duration = Duration::from_millis(100);

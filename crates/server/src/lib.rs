@@ -52,6 +52,7 @@ mod outcome;
 mod pending;
 mod pipeline;
 mod places;
+mod problems;
 mod proxyproto;
 mod queries;
 mod quic;

@@ -245,7 +245,17 @@ impl ListenAddr {
             IpAddr::V6(v6) => std::net::SocketAddrV6::new(v6, self.port, 0, self.scope).into(),
             IpAddr::V4(v4) => SocketAddr::from((v4, self.port)),
         };
-        socket.bind(&address.into())?;
+        match socket.bind(&address.into()) {
+            // keepalived or DHCP may add the address later, and the socket receives from then on.
+            Err(error) if self.ip.is_some() && error.kind() == io::ErrorKind::AddrNotAvailable => {
+                match ip {
+                    IpAddr::V4(_) => socket.set_freebind_v4(true)?,
+                    IpAddr::V6(_) => socket.set_freebind_v6(true)?,
+                }
+                socket.bind(&address.into())?;
+            }
+            bound => bound?,
+        }
         match transport {
             Transport::Udp | Transport::Quic => prepare_udp(&socket, ip)?,
             Transport::Tcp | Transport::Tls | Transport::Https => socket.set_nonblocking(true)?,

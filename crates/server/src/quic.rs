@@ -11,6 +11,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use quinn::Endpoint;
 use quinn::EndpointConfig;
 use quinn::Incoming;
@@ -27,11 +28,14 @@ use crate::ListenerSettings;
 use crate::Scheme;
 use crate::connection::Connection;
 use crate::connection::Listening;
+use crate::problems;
 
 /// Accepts connections until told to stop.
 pub(crate) async fn listen(listening: Arc<Listening>, socket: Arc<UdpSocket>) {
     if let Err(error) = accept_all(&listening, &socket).await {
-        tracing::error!(%error, "cannot listen for QUIC connections");
+        let reporter = Reporter::new();
+        reporter.raise(problems::listener_failed(listening.addr, "QUIC", &error));
+        listening.stop.cancelled().await;
     }
 }
 

@@ -13,6 +13,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 use portolan_table::Table;
 use tokio::runtime::Handle;
@@ -33,6 +34,7 @@ use crate::connections::Connections;
 use crate::handshakes::Handshakes;
 use crate::heard::Heard;
 use crate::listen::Sockets;
+use crate::problems;
 use crate::queries::Queries;
 use crate::quic;
 use crate::received::Shared;
@@ -87,6 +89,8 @@ struct Listener {
     sockets: Vec<Arc<UdpSocket>>,
     /// Its UDP workers.
     workers: Vec<JoinHandle<()>>,
+    /// Holds its problems.
+    reporter: Reporter,
 }
 
 // === impl Server ===
@@ -161,9 +165,11 @@ impl Server {
         for (addr, routing) in routings {
             match (listeners.get(&addr), opened.remove(&addr)) {
                 (Some(listener), _) => {
-                    if listener.options != routing.sockets() {
-                        tracing::warn!(%addr, "other sockets take effect at the next start");
-                    }
+                    let has_changed = listener.options != routing.sockets();
+                    let pending = has_changed.then(|| problems::socket_options_pending(addr));
+                    listener
+                        .reporter
+                        .replace(problems::SOCKET_OPTIONS_PENDING, pending);
                     listener.routing.store(Arc::new(routing));
                 }
                 (None, Some(sockets)) => {
@@ -239,6 +245,7 @@ impl Server {
         let options = routing.sockets();
         let routing = Arc::new(ArcSwap::from_pointee(routing));
         let stop = CancellationToken::new();
+        let reporter = Reporter::new();
         let listening = Arc::new(Listening {
             addr,
             label: addr.label(),
@@ -258,7 +265,13 @@ impl Server {
             }
             (udp, Vec::new())
         } else {
-            let start = |(index, socket)| self.start_worker(addr, index, socket, &routing, &stop);
+            let start = |(index, socket)| {
+                let started = self.start_worker(addr, index, socket, &routing, &stop);
+                let failed = |error: &_| problems::listener_failed(addr, "a UDP worker", error);
+                started
+                    .inspect_err(|error| reporter.raise(failed(error)))
+                    .ok()
+            };
             (0..).zip(sockets.udp).filter_map(start).unzip()
         };
         if let Some(socket) = sockets.tcp {
@@ -270,6 +283,7 @@ impl Server {
             options,
             sockets: udp,
             workers,
+            reporter,
         }
     }
 
@@ -283,8 +297,8 @@ impl Server {
         socket: UdpSocket,
         routing: &Arc<ArcSwap<Routing>>,
         stop: &CancellationToken,
-    ) -> Option<(Arc<UdpSocket>, JoinHandle<()>)> {
-        let bound = socket.local_addr().ok()?;
+    ) -> std::io::Result<(Arc<UdpSocket>, JoinHandle<()>)> {
+        let bound = socket.local_addr()?;
         let socket = Arc::new(socket);
         let worker = Worker {
             bound,
@@ -296,13 +310,7 @@ impl Server {
             stop: stop.clone(),
         };
         let thread = thread::Builder::new().name(format!("udp{addr}/{index}"));
-        match thread.spawn(move || worker.run()) {
-            Ok(handle) => Some((socket, handle)),
-            Err(error) => {
-                tracing::error!(%addr, %error, "cannot start a UDP worker");
-                None
-            }
-        }
+        Ok((socket, thread.spawn(move || worker.run())?))
     }
 
     /// Whether a listener on `port` has ended and still has a socket.

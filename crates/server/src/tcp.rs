@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_certificates::ServerTls;
+use portolan_problems::Reporter;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::net::TcpStream;
@@ -25,22 +26,33 @@ use crate::connection::Listening;
 use crate::connection::Stream;
 use crate::handshakes;
 use crate::https;
+use crate::problems;
 use crate::proxyproto::Opening;
 
 /// Accepts connections until told to stop.
 pub(crate) async fn listen(listening: Arc<Listening>, socket: std::net::TcpListener) {
+    let reporter = Reporter::new();
     let socket = match TcpListener::from_std(socket) {
         Ok(socket) => socket,
         Err(error) => {
-            tracing::error!(%error, "cannot listen for TCP connections");
-            return;
+            let problem = problems::listener_failed(listening.addr, "TCP", &error);
+            reporter.raise_with(problem, |problem| {
+                let (problem, hint) = (problem.kind.code, &problem.remedy);
+                tracing::error!(%error, problem, hint, "cannot listen for TCP connections");
+            });
+            return listening.stop.cancelled().await;
         }
     };
     while let Some(accepted) = listening.stop.run_until_cancelled(socket.accept()).await {
         match accepted {
             Ok((stream, client)) => open(&listening, stream, client),
             Err(error) if is_about_one_connection(&error) => {}
-            Err(_) => sleep(ACCEPT_PAUSE).await,
+            Err(error) => {
+                // One connection that gets through is no sign of recovery.
+                let problem = problems::cannot_accept(listening.addr, &error);
+                reporter.raise(problem.with_lifetime(20 * ACCEPT_PAUSE));
+                sleep(ACCEPT_PAUSE).await;
+            }
         }
     }
 }

@@ -56,6 +56,8 @@ pub enum Validity {
     Current,
     /// Until some years ago.
     Expired,
+    /// Now, but less than a tenth of its lifetime is left.
+    Expiring,
     /// From some years on.
     Future,
 }
@@ -284,9 +286,19 @@ fn params(names: &[&str], validity: Validity) -> anyhow::Result<CertificateParam
     (params.not_before, params.not_after) = match validity {
         Validity::Current => (date_time_ymd(2020, 1, 1), date_time_ymd(2120, 1, 1)),
         Validity::Expired => (date_time_ymd(2000, 1, 1), date_time_ymd(2001, 1, 1)),
+        Validity::Expiring => (
+            date_time_ymd(1975, 1, 1),
+            date_time_ymd(1975, 1, 1) + age().mul_f64(1.05),
+        ),
         Validity::Future => (date_time_ymd(2110, 1, 1), date_time_ymd(2120, 1, 1)),
     };
     Ok(params)
+}
+
+/// Returns the time since the start of 1975.
+fn age() -> std::time::Duration {
+    let start = std::time::SystemTime::from(date_time_ymd(1975, 1, 1));
+    start.elapsed().unwrap_or_default()
 }
 
 /// What a front saw.

@@ -20,16 +20,11 @@ pub(super) fn doubts(directive: &Tls) -> Vec<String> {
     let origins = directive.certificates.iter().map(tls::origin);
     // Whoever writes `self` knows that nobody vouches for it.
     for origin in origins.filter(|origin| *origin != Origin::SelfSigned) {
-        let outcome = if origin.is_proxy() {
-            "wait for a certificate"
-        } else {
-            "not start here"
-        };
         let (store, errors) = Store::load(origin);
         doubts.extend(
             errors
                 .iter()
-                .map(|error| format!("the server would {outcome}: {error}")),
+                .map(|error| format!("the server would wait for a certificate: {error}")),
         );
         certificates.extend(store.certificates());
     }

@@ -138,7 +138,10 @@ impl<'a> Build<'a> {
         self.add_endpoints(block);
         let mut shown = Vec::new();
         for ((scheme, port), (key, names)) in by_port(block) {
-            for (listener, bind) in addresses::listeners(&block.bind, scheme, port)? {
+            let interfaces = &self.listeners.interfaces;
+            for (listener, bind) in
+                addresses::listeners_among(&block.bind, scheme, port, interfaces)?
+            {
                 self.next
                     .plan
                     .askers

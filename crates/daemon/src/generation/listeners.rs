@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use portolan_config::{self as config, Config, Located, ServerBlock};
-use portolan_forward::Clients;
+use portolan_forward::{Clients, OwnAddress};
 use portolan_proto::Name;
 use portolan_server::{
     Discovery, ListenAddr, ListenerSettings, Proxies, ProxyPolicy, Routing, Scheme, SocketOptions,
@@ -22,6 +22,8 @@ use crate::{addresses, tls, translate};
 pub(super) struct Listeners {
     /// The sockets and settings of each.
     settings: BTreeMap<ListenAddr, (SocketOptions, ListenerSettings)>,
+    /// The addresses of the host. They can change while the configuration is built.
+    pub(super) interfaces: Vec<OwnAddress>,
     /// Tells clients of the encrypted ones; `None` if there are none.
     discovery: Option<Arc<Discovery>>,
 }
@@ -31,10 +33,13 @@ pub(super) struct Listeners {
 impl Listeners {
     /// Those of a configuration.
     pub(super) fn new(config: &Config, parts: &Parts) -> anyhow::Result<Self> {
-        let watcher = &parts.certificates;
+        let (watcher, running) = (&parts.certificates, parts.server.listeners());
         let mut listeners = Self::default();
+        if config.blocks.iter().any(|block| !block.bind.is_empty()) {
+            listeners.interfaces = addresses::interfaces()?;
+        }
         let mut designated = Vec::new();
-        for (addr, blocks) in blocks_by_listener(config)? {
+        for (addr, blocks) in blocks_by_listener(config, &listeners.interfaces)? {
             let mut settings = settings(addr.scheme, &blocks);
             if addr.scheme == Scheme::Dns {
                 settings.rate_limiter = Some(super::rrl::limiter(&blocks, parts));
@@ -44,7 +49,8 @@ impl Listeners {
                     format!("no block on {label} has a certificate: write 'tls CERTIFICATE KEY' into one")
                 })?;
                 let place = || Place::of("tls", directive).to_string();
-                settings.tls = tls::serve(directive, watcher).with_context(place)?;
+                settings.tls =
+                    tls::serve(directive, watcher, running.contains(&addr)).with_context(place)?;
                 let tls = settings.tls.as_ref().filter(|_| serves_root(addr, &blocks));
                 designated.extend(tls.and_then(|tls| tls::designated(directive, addr, tls)));
             }
@@ -88,11 +94,16 @@ impl Listeners {
 }
 
 /// The blocks of each listener, in the order of the text.
-fn blocks_by_listener(config: &Config) -> anyhow::Result<BTreeMap<ListenAddr, Vec<&ServerBlock>>> {
+fn blocks_by_listener<'c>(
+    config: &'c Config,
+    interfaces: &[OwnAddress],
+) -> anyhow::Result<BTreeMap<ListenAddr, Vec<&'c ServerBlock>>> {
     let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for block in &config.blocks {
         for key in &block.keys {
-            for addr in addresses::listeners(&block.bind, key.scheme, key.port)?.into_keys() {
+            for addr in addresses::listeners_among(&block.bind, key.scheme, key.port, interfaces)?
+                .into_keys()
+            {
                 listeners.entry(addr).or_default().push(&block.value);
             }
         }

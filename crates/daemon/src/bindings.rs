@@ -1,0 +1,183 @@
+//! Follows the addresses and interfaces that `bind` names, which the host may not have yet.
+//!
+//! A socket can be bound to a missing address, so that only needs reporting. The addresses of an
+//! interface are not known in advance: when it gains one, the configuration is applied again.
+
+mod problems;
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{IpAddr, UdpSocket};
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_config::{Bind, BindTarget, Config, Located};
+use portolan_forward::OwnAddress;
+use portolan_problems::{Problem, Reporter};
+use portolan_server::Server;
+use tokio::time::{Instant, sleep_until};
+
+use crate::addresses;
+
+/// How often the addresses of the host are checked.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long to wait after a new address could not be listened on.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// The `bind` directives of the configuration in effect.
+pub(crate) struct Bindings {
+    /// `None` if it has no `bind`.
+    config: Option<Arc<Config>>,
+    due: Instant,
+    reporter: Reporter,
+}
+
+impl Bindings {
+    /// Follows nothing yet.
+    pub(crate) fn new() -> Self {
+        Self {
+            config: None,
+            due: Instant::now(),
+            reporter: Reporter::new(),
+        }
+    }
+
+    /// Follows a configuration that has just been applied.
+    pub(crate) fn follow(&mut self, config: &Config) {
+        let has_bind = config.blocks.iter().any(|block| !block.bind.is_empty());
+        self.config = has_bind.then(|| Arc::new(config.clone()));
+        self.due = Instant::now() + INTERVAL;
+        self.reporter.clear(problems::BIND_FAILED, "");
+        if let Ok(interfaces) = addresses::interfaces() {
+            self.report(config, &interfaces);
+        }
+    }
+
+    /// Keeps the problems up to date until an interface has an address without a listener. Then
+    /// returns the configuration, which has to be applied again. Cancel safe.
+    pub(crate) async fn gained(&mut self, server: &Server) -> Arc<Config> {
+        let Some(config) = self.config.clone() else {
+            return std::future::pending().await;
+        };
+        loop {
+            sleep_until(self.due).await;
+            self.due = Instant::now() + INTERVAL;
+            let Ok(interfaces) = addresses::interfaces() else {
+                continue;
+            };
+            self.report(&config, &interfaces);
+            if lacks_listener(&config, server, &interfaces) {
+                return config;
+            }
+            self.reporter.clear(problems::BIND_FAILED, "");
+        }
+    }
+
+    /// Reports that the configuration could not be applied again.
+    pub(crate) fn failed(&mut self, error: &anyhow::Error) {
+        self.due = Instant::now() + RETRY;
+        self.reporter.raise(problems::bind_failed(error));
+    }
+
+    fn report(&self, config: &Config, interfaces: &[OwnAddress]) {
+        let blocks = config.blocks.iter();
+        let all: Vec<_> = blocks
+            .flat_map(|block| inspect(&block.bind, interfaces))
+            .collect();
+        for kind in [
+            problems::ADDRESS_MISSING,
+            problems::INTERFACE_MISSING,
+            problems::NO_LISTENER,
+        ] {
+            let mut of_kind: Vec<_> = all.iter().filter(|it| it.kind == kind).cloned().collect();
+            // Blocks that share an address would replace each other's remedy on every check.
+            of_kind.sort_by(|a, b| a.subject.cmp(&b.subject));
+            of_kind.dedup_by(|a, b| a.subject == b.subject);
+            self.reporter.replace(kind, of_kind);
+        }
+    }
+}
+
+/// Returns what `portolan check` says about the addresses of a block that the host lacks.
+pub(crate) fn doubts(bind: &[Located<Bind>]) -> Vec<String> {
+    let interfaces = addresses::interfaces().unwrap_or_default();
+    let problems = inspect(bind, &interfaces).into_iter();
+    let missing = problems.filter(|problem| problem.kind != problems::NO_LISTENER);
+    missing
+        .map(|it| format!("the server would wait for {}. {}", it.subject, it.title))
+        .collect()
+}
+
+/// Returns the problems of the `bind` directives of one block.
+fn inspect(bind: &[Located<Bind>], interfaces: &[OwnAddress]) -> Vec<Problem> {
+    let (mut found, mut is_reachable) = (Vec::new(), false);
+    for directive in bind {
+        let position = &directive.position;
+        for target in &directive.addresses {
+            let problem = match target {
+                BindTarget::Interface(name)
+                | BindTarget::Address {
+                    scope: Some(name), ..
+                } if addresses::interface_index(name).is_none() => {
+                    Some(problems::interface_missing(name, position))
+                }
+                BindTarget::Address { address, .. } => {
+                    (!has_address(*address, interfaces)).then(|| {
+                        let title = format!("This host does not have the address {address}.");
+                        problems::address_missing(&address.to_string(), title, position)
+                    })
+                }
+                BindTarget::Interface(name) => {
+                    // An interface has a link-local address before it is configured.
+                    let is_own = |own: &OwnAddress| {
+                        own.interface == *name && !addresses::is_link_local(own.address)
+                    };
+                    (!interfaces.iter().any(is_own)).then(|| {
+                        let title = format!("The interface {name} has no routable address.");
+                        problems::address_missing(name, title, position)
+                    })
+                }
+            };
+            is_reachable |= problem.is_none();
+            found.extend(problem);
+        }
+    }
+    if let Some(first) = bind.first().filter(|_| !is_reachable) {
+        let missing: Vec<_> = found.iter().map(|it| it.subject.clone()).collect();
+        found.push(problems::no_listener(&missing, &first.position));
+    }
+    found
+}
+
+fn has_address(address: IpAddr, interfaces: &[OwnAddress]) -> bool {
+    if interfaces
+        .iter()
+        .any(|own| own.address == address.to_canonical())
+    {
+        return true;
+    }
+    // An address can be local by a route alone, like 127.0.0.2. Binding tells, unless the system
+    // lets programs bind to any address.
+    let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
+    let setting = fs::read_to_string(format!("/proc/sys/net/{family}/ip_nonlocal_bind"));
+    match setting.is_ok_and(|it| it.trim() == "1") {
+        true => address.is_loopback() || address.is_unspecified(),
+        false => !UdpSocket::bind((address, 0)).is_err_and(|error| {
+            matches!(
+                error.kind(),
+                ErrorKind::AddrNotAvailable | ErrorKind::InvalidInput
+            )
+        }),
+    }
+}
+
+fn lacks_listener(config: &Config, server: &Server, interfaces: &[OwnAddress]) -> bool {
+    let open = server.listeners();
+    config.blocks.iter().any(|block| {
+        block.keys.iter().any(|key| {
+            let wanted = addresses::listeners_among(&block.bind, key.scheme, key.port, interfaces);
+            wanted.is_ok_and(|wanted| wanted.keys().any(|addr| !open.contains(addr)))
+        })
+    })
+}

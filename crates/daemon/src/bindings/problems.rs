@@ -1,0 +1,60 @@
+//! The problems of `bind`.
+
+use portolan_config::Position;
+use portolan_problems::{Kind, Problem};
+
+pub(super) const ADDRESS_MISSING: Kind = Kind::info("address_missing");
+pub(super) const INTERFACE_MISSING: Kind = Kind::warning("interface_missing");
+pub(super) const NO_LISTENER: Kind = Kind::warning("no_listener");
+pub(super) const BIND_FAILED: Kind = Kind::warning("bind_failed");
+
+/// The host does not have an address, which is normal on a keepalived standby.
+pub(super) fn address_missing(target: &str, title: String, bind: &Position) -> Problem {
+    Problem::new(ADDRESS_MISSING, target, title)
+        .with_detail("Queries are answered there as soon as that changes.")
+        .with_remedy(format!(
+            "Nothing needs to be done on a standby host. Otherwise compare the bind at {bind} \
+             with `ip -brief address`."
+        ))
+        .with_plugin("bind")
+}
+
+/// An interface does not exist.
+pub(super) fn interface_missing(name: &str, bind: &Position) -> Problem {
+    Problem::new(
+        INTERFACE_MISSING,
+        name,
+        format!("This host has no interface {name:?}."),
+    )
+    .with_detail("Queries are answered there as soon as it exists and has an address.")
+    .with_remedy(format!(
+        "Start what creates the interface, or compare the bind at {bind} with `ip -brief link`."
+    ))
+    .with_plugin("bind")
+}
+
+/// A server block has none of its addresses.
+pub(super) fn no_listener(missing: &[String], bind: &Position) -> Problem {
+    let title = format!("No client can reach the server block with the bind at {bind}.");
+    Problem::new(NO_LISTENER, bind.to_string(), title)
+        .with_detail(format!("It waits for {}.", missing.join(", ")))
+        .with_remedy(
+            "Compare bind with `ip -brief address`. On a keepalived standby, add an address that \
+             the host always has, such as 127.0.0.1.",
+        )
+        .with_plugin("bind")
+}
+
+/// The addresses that an interface has gained cannot be listened on.
+pub(super) fn bind_failed(error: &anyhow::Error) -> Problem {
+    Problem::new(
+        BIND_FAILED,
+        "",
+        "Cannot listen on a new address of an interface.",
+    )
+    .with_detail(format!("{error:#}").replace('\n', " "))
+    .with_remedy(
+        "Fix that error, or exclude the address with `except` in bind. The server keeps trying.",
+    )
+    .with_plugin("bind")
+}

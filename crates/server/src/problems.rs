@@ -1,0 +1,44 @@
+//! The problems of listeners.
+
+use std::io;
+
+use portolan_problems::{Kind, Problem};
+
+use crate::ListenAddr;
+
+const LISTENER_FAILED: Kind = Kind::critical("listener_failed");
+pub(crate) const SOCKET_OPTIONS_PENDING: Kind = Kind::notice("socket_options_pending");
+
+/// A part of a listener, such as `TCP`, has stopped for good.
+pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -> Problem {
+    let label = addr.label();
+    let title = format!("Cannot start {part} on {label}.");
+    Problem::new(LISTENER_FAILED, format!("{label} {part}"), title)
+        .with_detail(format!("Clients may get no answer there: {error}."))
+        .with_remedy(
+            "Check the limits of the process on open files, threads and memory, then restart the \
+             server.",
+        )
+}
+
+/// A listener cannot accept connections at the moment.
+pub(crate) fn cannot_accept(addr: ListenAddr, error: &io::Error) -> Problem {
+    let label = addr.label();
+    let title = format!("Cannot accept connections on {label}.");
+    Problem::new(LISTENER_FAILED, label, title)
+        .with_detail(format!("New clients have to wait: {error}."))
+        .with_remedy(
+            "Raise the limit of open files (ulimit -n, or LimitNOFILE in systemd), and check that \
+             the host has free memory.",
+        )
+}
+
+/// A reload has changed options that apply only to new sockets.
+pub(crate) fn socket_options_pending(addr: ListenAddr) -> Problem {
+    let label = addr.label();
+    let title = format!("The change of multisocket on {label} is not in effect.");
+    Problem::new(SOCKET_OPTIONS_PENDING, label, title)
+        .with_detail("A reload keeps the open sockets, so that no query is lost.")
+        .with_remedy("Restart the server.")
+        .with_plugin("multisocket")
+}
