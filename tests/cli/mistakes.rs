@@ -16,7 +16,7 @@ fn all_mistakes_are_told_at_once_with_line_and_column() -> anyhow::Result<()> {
     let corefile = ".:5311 {
     whoamii
     kubernetes
-    cache 5m
+    cache 0
     forward . 127.0.0.1 {
         max_fails many
         foo
@@ -40,7 +40,7 @@ example..org {
             "broken:3:5 - Error during parsing: ",
             "directive 'kubernetes' is a CoreDNS plugin this server does not support",
         ),
-        ("plugin/cache: broken:4:11 - ", "the TTL is in seconds"),
+        ("plugin/cache: broken:4:11 - ", "can not be zero"),
         ("plugin/forward: broken:6:", "many"),
         ("plugin/forward: broken:7:9 - ", "unknown property 'foo'"),
         (
@@ -157,7 +157,7 @@ fn what_only_the_system_knows_is_an_error_of_the_start_too() -> anyhow::Result<(
 
 #[test]
 fn mistakes_in_toml_have_their_place() -> anyhow::Result<()> {
-    let toml = "[[server]]\nzones = [\".\"]\nport = 5311\n\n[server.cache]\nttl = \"5m\"\n";
+    let toml = "[[server]]\nzones = [\".\"]\nport = 5311\n\n[server.cache]\nttl = 0\n";
     for flag in ["-config", "--config", "-conf"] {
         let ended = run(&[flag, "broken.toml"], &[("broken.toml", toml)])?;
         ended.ensure_code(1)?;
