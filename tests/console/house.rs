@@ -221,7 +221,7 @@ impl House {
         // It says no good-bye.
         away.other = None;
         Ok(vec![
-            away.await_title("attic is away.")?,
+            away.await_title("The cluster member attic is unreachable.")?,
             undocked.await_title("Docker is away.")?,
             cut.await_title("No upstream answers.")?,
             alone.await_title("nas is alone in its cluster.")?,

@@ -109,19 +109,10 @@ pub(crate) async fn decide(config: &Config, seeds: &Seeds) -> Result<Advertised,
     facts.choose()
 }
 
-/// Warns if a cluster without a secret can be joined from anywhere, as the address
-/// that was found out is public. About a configured one the configuration warns.
-pub(crate) fn warn_of_open_cluster(config: &Config, advertised: &Advertised) {
-    let ip = advertised.address.ip();
+/// Returns whether the detected address is public. The configuration warns about a configured one.
+pub(crate) fn is_exposed(config: &Config, advertised: &Advertised) -> bool {
     let configured = config.advertise.is_some() || !config.bind.ip().is_unspecified();
-    if !configured && is_public(ip) {
-        tracing::warn!(
-            plugin = "docker-cluster",
-            address = %ip,
-            "members reach this one at a public address and there is no secret: anybody can join \
-             and claim names; set CLUSTER_SECRET"
-        );
-    }
+    !configured && is_public(advertised.address.ip())
 }
 
 /// The address after `current`, if the machine has lost that one; `None` as long

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portolan_feed::Board;
+use portolan_problems::Reporter;
 use portolan_table::Batch;
 use portolan_target::Ballot;
 use portolan_target::Count;
@@ -26,7 +27,7 @@ use crate::member::Member;
 use crate::metrics::Families;
 use crate::shared::Shared;
 use crate::shared::StartError;
-use crate::shared::tell_once;
+use crate::shared::report_not_started;
 use crate::task::ClusterTask;
 use crate::versions::Versions;
 
@@ -90,7 +91,7 @@ impl Cluster {
         let (settled_out, settled) = watch::channel(false);
         let build = {
             let (shared, stop) = (Arc::clone(&shared), stop.clone());
-            let settled = settled_out.clone();
+            let (config, settled) = (config.clone(), settled_out.clone());
             move || {
                 ClusterTask::build(
                     config.clone(),
@@ -116,7 +117,7 @@ impl Cluster {
             let task = match built {
                 Ok(task) => Some(task),
                 Err(error) => {
-                    let later = once_there_is_a_network(error, build);
+                    let later = once_there_is_a_network(&config, error, build);
                     stopped.run_until_cancelled(later).await
                 }
             };
@@ -219,13 +220,17 @@ impl Drop for Cluster {
 
 /// Builds the task as soon as there is an address that others may reach it by: at
 /// first there was an `error`.
-async fn once_there_is_a_network<B>(mut error: StartError, build: impl Fn() -> B) -> ClusterTask
+async fn once_there_is_a_network<B>(
+    config: &Config,
+    mut error: StartError,
+    build: impl Fn() -> B,
+) -> ClusterTask
 where
     B: Future<Output = Result<ClusterTask, StartError>>,
 {
-    let mut told = String::new();
+    let reporter = Reporter::new();
     loop {
-        tell_once(&mut told, &error);
+        report_not_started(&reporter, config, &error);
         tokio::time::sleep(LOOK).await;
         match build().await {
             Ok(task) => return task,

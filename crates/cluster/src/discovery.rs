@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use socket2::Domain;
 use socket2::Protocol;
 use socket2::Socket;
@@ -31,6 +32,7 @@ use tokio_util::task::TaskTracker;
 use crate::interfaces::Interface;
 use crate::interfaces::interfaces;
 use crate::member::MemberId;
+use crate::problems;
 
 use ears::Ears;
 use packet::Packet;
@@ -125,28 +127,35 @@ fn start(plan: Plan, tasks: &TaskTracker, stop: CancellationToken) -> mpsc::Rece
 
 /// Listens and broadcasts, or tries to.
 async fn run(plan: Plan, heard: mpsc::Sender<Heard>) {
-    let mut silent = false;
+    let (reporter, port) = (Reporter::new(), plan.listen.port());
     loop {
         match open(plan.listen) {
             Ok(socket) => {
-                silent = false;
-                serve(&plan, &socket, &heard).await;
+                reporter.replace(problems::DISCOVERY_FAILS, []);
+                let error = serve(&plan, &socket, &heard, &reporter).await;
+                reporter.raise_with(problems::cannot_listen(port, &error), |problem| {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    tracing::warn!(plugin = "docker-cluster", %error, problem, hint, "cannot hear members any more");
+                });
             }
-            Err(error) if !silent => {
-                silent = true;
-                tracing::warn!(plugin = "docker-cluster", address = %plan.listen, %error, "cannot discover members");
-            }
-            Err(_) => {}
+            Err(error) => reporter.raise_with(problems::cannot_listen(port, &error), |problem| {
+                let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                tracing::warn!(plugin = "docker-cluster", address = %plan.listen, %error, problem, hint, "cannot discover members");
+            }),
         }
         sleep(RETRY).await;
     }
 }
 
 /// Listens and broadcasts as long as the socket works.
-async fn serve(plan: &Plan, socket: &UdpSocket, heard: &mpsc::Sender<Heard>) {
+async fn serve(
+    plan: &Plan,
+    socket: &UdpSocket,
+    heard: &mpsc::Sender<Heard>,
+    reporter: &Reporter,
+) -> io::Error {
     let began = Instant::now();
     let mut ears = Ears::new(plan.packet.clone());
-    let mut mouth = Mouth::default();
     let mut times = BURST.into_iter().map(|after| began + after).peekable();
     let mut due = times.next().unwrap_or(began);
     // One more than a datagram may have, to know one that is longer.
@@ -165,54 +174,42 @@ async fn serve(plan: &Plan, socket: &UdpSocket, heard: &mpsc::Sender<Heard>) {
                         drop(socket.send_to(&plan.packet.encode(), to).await);
                     }
                 }
-                Err(error) => {
-                    tracing::warn!(plugin = "docker-cluster", %error, "cannot hear members any more");
-                    return;
-                }
+                Err(error) => return error,
             },
             () = sleep_until(due) => {
                 let to = plan.targets.addresses(plan.listen.port());
-                mouth.say(socket, &plan.packet, &to).await;
+                broadcast(socket, &plan.packet, &to, reporter).await;
                 due = times.next().unwrap_or_else(|| Instant::now() + PERIOD);
             }
         }
     }
 }
 
-/// Broadcasts, and says once that it does not work.
-#[derive(Debug, Default)]
-struct Mouth {
-    /// Whether the log has it that something cannot be sent.
-    silent: bool,
-}
-
-// === impl Mouth ===
-
-impl Mouth {
-    /// Sends a packet to each address.
-    async fn say(&mut self, socket: &UdpSocket, packet: &Packet, to: &[SocketAddr]) {
-        let octets = packet.encode();
-        let mut failures = Vec::new();
-        for address in to {
-            if let Err(error) = socket.send_to(&octets, address).await {
-                failures.push((address, error));
-            }
+/// Sends a packet to each address, and reports whether that works.
+async fn broadcast(socket: &UdpSocket, packet: &Packet, to: &[SocketAddr], reporter: &Reporter) {
+    let octets = packet.encode();
+    let mut failures = Vec::new();
+    for address in to {
+        if let Err(error) = socket.send_to(&octets, address).await {
+            failures.push((address, error));
         }
-        // There need not be a default route where a LAN is.
-        if failures.len() < to.len() {
-            failures.retain(|(address, _)| address.ip() != Ipv4Addr::BROADCAST);
-        }
-        if let Some((address, error)) = failures.first()
-            && !self.silent
-        {
-            tracing::warn!(
-                plugin = "docker-cluster",
-                error = %format_args!("{address}: {error}"),
-                "cannot broadcast to members"
-            );
-        }
-        self.silent = !failures.is_empty();
     }
+    // There need not be a default route where a LAN is.
+    if failures.len() < to.len() {
+        failures.retain(|(address, _)| address.ip() != Ipv4Addr::BROADCAST);
+    }
+    let Some((address, error)) = failures.first() else {
+        return reporter.replace(problems::DISCOVERY_FAILS, []);
+    };
+    reporter.raise_with(problems::cannot_broadcast(**address, error), |problem| {
+        tracing::warn!(
+            plugin = "docker-cluster",
+            error = %format_args!("{address}: {error}"),
+            problem = problem.kind.code,
+            hint = problem.remedy,
+            "cannot broadcast to members"
+        );
+    });
 }
 
 // === impl Targets ===

@@ -13,6 +13,7 @@
 //! Messages have no sender; whoever needs one writes it into the message.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,15 +129,27 @@ pub(crate) enum StartError {
 
 /// Why a member was not joined, for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
 pub(crate) enum JoinError {
     /// It is of another cluster, or has another secret: somebody has to look
     /// into that.
-    #[error("{0}")]
-    Foreign(String),
+    #[error("{1}")]
+    Foreign(Mismatch, String),
     /// It did not answer as a member does.
     #[error("{0}")]
     Unreached(String),
+}
+
+/// The setting that keeps a peer from being a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    /// Both sides have a secret, but not the same one.
+    Secret,
+    /// Only one side has a secret.
+    Encryption,
+    /// The label or the protocol version differs.
+    Label,
+    /// The peer's address is outside `cluster_networks`.
+    Network,
 }
 
 /// Why a message was not sent, for people.
@@ -167,6 +180,15 @@ impl Event {
             Self::Message(octets) | Self::Exchange(octets) => octets.len(),
             Self::Joined(..) | Self::Left(_) => 0,
         }
+    }
+}
+
+// === impl Mismatch ===
+
+impl Mismatch {
+    /// Returns whether the peer has our label, and differs only in its secret.
+    pub(crate) fn concerns_secret(self) -> bool {
+        matches!(self, Self::Secret | Self::Encryption)
     }
 }
 
@@ -310,6 +332,21 @@ impl Gossip {
         self.counts.add_to(&mut refusals);
         refusals.pruned = self.queue.pruned();
         refusals
+    }
+
+    /// Returns the peers whose connections were refused recently, and why.
+    pub(crate) fn mismatches(&self) -> Vec<(IpAddr, Mismatch)> {
+        self.gate.mismatches()
+    }
+
+    /// Forgets that connections from an address were refused.
+    pub(crate) fn forget_mismatch(&self, ip: IpAddr) {
+        self.gate.forget_mismatch(ip);
+    }
+
+    /// Returns whether a member may have this address.
+    pub(crate) fn allows(&self, ip: IpAddr) -> bool {
+        self.gate.allows(ip)
     }
 
     /// Tells the others that we leave, and waits until one of them was told.

@@ -61,6 +61,7 @@ use crate::wire::MAX_ORIGIN;
 use crate::wire::Message;
 use crate::wire::Pull;
 
+mod faults;
 mod gone;
 mod member;
 mod model;
@@ -81,6 +82,8 @@ pub(crate) use model::RemoteChange;
 pub(crate) use model::Send;
 pub(crate) use model::View;
 pub(crate) use model::Withdrawal;
+pub(crate) use rounds::TOO_MANY_RECORDS;
+pub(crate) use serve::Refusals;
 pub(crate) use statements::MISSED;
 
 /// Largest gossip message, in octets: with memberlist's and AES's own it fits
@@ -110,6 +113,8 @@ pub(crate) struct Ledger {
     /// How many of them there was no room for, and how many there may be, as
     /// last told.
     unshared: (usize, usize),
+    /// Our records that fail validation and are not shared, by source.
+    own_refusals: BTreeMap<u64, Refusals>,
     /// What members say to publishers.
     statements: Statements,
     /// What they see of the targets of pools.
@@ -153,6 +158,7 @@ impl Ledger {
             own: OwnSet::new(&rules),
             rules,
             unshared: (0, 0),
+            own_refusals: BTreeMap::new(),
             beat: 0,
             said_bye: false,
             formers: BTreeMap::new(),
@@ -174,6 +180,10 @@ impl Ledger {
         for LocalChange { key, origin, rows } in changes {
             let mut refused = BTreeMap::new();
             let rows = serve::keep(rows, &[], &mut refused);
+            match refused.is_empty() {
+                true => self.own_refusals.remove(&key),
+                false => self.own_refusals.insert(key, refused.clone()),
+            };
             serve::tell_refused(&self.me, refused, &mut actions);
             let origin = match origin.floor_char_boundary(MAX_ORIGIN) {
                 end if end < origin.len() => origin.get(..end).unwrap_or_default().into(),
@@ -253,6 +263,7 @@ impl Ledger {
             for member in self.members.values_mut() {
                 member.refused_until = None;
             }
+            self.statements.forget();
         }
         actions
     }

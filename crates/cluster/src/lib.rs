@@ -43,6 +43,7 @@ mod metrics;
 mod namesakes;
 mod outlet;
 mod panics;
+mod problems;
 mod secret;
 mod seeds;
 mod shared;

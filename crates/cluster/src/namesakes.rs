@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_table::Row;
@@ -14,9 +15,7 @@ use portolan_table::Row;
 use crate::features::is_derived;
 use crate::features::is_standby;
 use crate::member::MemberId;
-
-/// How many such names are remembered, so that each is told of once.
-const MAX_TOLD: usize = 4_096;
+use crate::problems;
 
 /// The services that have names which do not say their project.
 #[derive(Debug, Default)]
@@ -25,8 +24,9 @@ pub(crate) struct Namesakes {
     holders: BTreeMap<Name, BTreeMap<Holder, Service>>,
     /// The names of each source.
     names: BTreeMap<Holder, Vec<Name>>,
-    /// Names that were told of.
-    told: BTreeSet<Name>,
+    /// The names that are reported as problems.
+    reported: BTreeSet<Name>,
+    reporter: Reporter,
 }
 
 /// A source, by its number: one of another member, or of this one.
@@ -56,20 +56,15 @@ pub(crate) struct Namesake {
 
 impl Namesakes {
     /// A source of `member`, or of this one, has these records from now on; people are told
-    /// that it is `origin`. Gives the names that are those of another service now.
-    pub(crate) fn note(
-        &mut self,
-        member: Option<&MemberId>,
-        key: u64,
-        origin: &str,
-        rows: &[Row],
-    ) -> Vec<Namesake> {
+    /// that it is `origin`. Raises or clears the problems of the affected names.
+    pub(crate) fn note(&mut self, member: Option<&MemberId>, key: u64, origin: &str, rows: &[Row]) {
         let holder: Holder = (member.cloned(), key);
-        for name in self.names.remove(&holder).unwrap_or_default() {
-            if let Some(holders) = self.holders.get_mut(&name) {
+        let before = self.names.remove(&holder).unwrap_or_default();
+        for name in &before {
+            if let Some(holders) = self.holders.get_mut(name) {
                 holders.remove(&holder);
                 if holders.is_empty() {
-                    self.holders.remove(&name);
+                    self.holders.remove(name);
                 }
             }
         }
@@ -87,37 +82,59 @@ impl Namesakes {
         }
         let names = services.keys().map(|name| (*name).clone());
         let names: Vec<Name> = names.collect();
-        let mut found = Vec::new();
         for (name, service) in services {
             let holders = self.holders.entry(name.clone()).or_default();
-            let other = holders.iter().find(|((other, _), known)| {
-                let is_apart = known.project != service.project && known.data != service.data;
-                is_apart && other.is_none() != member.is_none()
-            });
-            if let Some(((other, _), known)) = other
-                && let Some(elsewhere) = member.or(other.as_ref())
-                && !self.told.contains(name)
-            {
-                let mut projects = [known.project.clone(), service.project.clone()];
-                if member.is_none() {
-                    projects.reverse();
-                }
-                if self.told.len() >= MAX_TOLD {
-                    self.told.clear();
-                }
-                self.told.insert(name.clone());
-                found.push(Namesake {
-                    name: name.clone(),
-                    projects,
-                    member: elsewhere.clone(),
-                });
-            }
             holders.insert(holder.clone(), service);
+        }
+        for name in before.iter().chain(&names) {
+            self.report(name);
         }
         if !names.is_empty() {
             self.names.insert(holder, names);
         }
-        found
+    }
+
+    fn report(&mut self, name: &Name) {
+        let Some(clash) = self.clash(name) else {
+            if self.reported.remove(name) {
+                self.reporter
+                    .clear(problems::SERVICE_CLASH, &name.to_string());
+            }
+            return;
+        };
+        self.reported.insert(name.clone());
+        let [own, other] = &clash.projects;
+        let problem = problems::service_clash(&clash);
+        self.reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = problems::PLUGIN,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "services of the projects {own} here and {other} on {} are both called {name}, \
+                 and clients reach one or the other: write names {}",
+                clash.member.name(),
+                clash.instead()
+            );
+        });
+    }
+
+    /// Finds a local and a remote service of different projects that both have this name.
+    fn clash(&self, name: &Name) -> Option<Namesake> {
+        let holders = self.holders.get(name)?;
+        // Local holders sort first.
+        let mut local = holders
+            .iter()
+            .take_while(|((member, _), _)| member.is_none());
+        local.find_map(|(_, own)| {
+            holders.iter().find_map(|((member, _), other)| {
+                let member = member.as_ref()?;
+                (own.project != other.project && own.data != other.data).then(|| Namesake {
+                    name: name.clone(),
+                    projects: [own.project.clone(), other.project.clone()],
+                    member: member.clone(),
+                })
+            })
+        })
     }
 }
 
@@ -160,7 +177,7 @@ mod tests {
         member: Option<&str>,
         container: &str,
         (name, last): (&str, u8),
-    ) -> Vec<[String; 2]> {
+    ) -> Vec<String> {
         let member = member.map(|name| MemberId::new(name, 1));
         let origin = format!("container {container} (3f2a9c1b7e44)");
         let rows = (last > 0).then(|| Row {
@@ -170,14 +187,15 @@ mod tests {
         });
         let rows: Vec<Row> = rows.into_iter().collect();
         let key = DERIVED | u64::try_from(container.len()).unwrap();
-        let found = namesakes.note(member.as_ref(), key, &origin, &rows);
-        found.into_iter().map(|found| found.projects).collect()
+        namesakes.note(member.as_ref(), key, &origin, &rows);
+        let active = namesakes.reporter.active().into_iter();
+        active.map(|it| it.problem.detail).collect()
     }
 
     #[test]
     fn services_of_two_projects_at_two_members_are_told_of_once() {
         let mut namesakes = Namesakes::default();
-        let none: [[String; 2]; 0] = [];
+        let none: [String; 0] = [];
         let name = "db.lan";
         assert_eq!(note(&mut namesakes, None, "shop-db-1", (name, 1)), none);
         // The same service, one of another project with the same address, and others.
@@ -191,19 +209,19 @@ mod tests {
             let told = note(&mut namesakes, Some("b"), container, (name, last));
             assert_eq!(told, none, "{container}");
         }
-        let expected = ["shop", "wiki"].map(str::to_owned);
+        let expected =
+            ["Clients reach either the project shop on this host or the project wiki on c."];
         let told = note(&mut namesakes, Some("c"), "wiki-db-1", (name, 3));
-        assert_eq!(told, [expected]);
-        assert_eq!(
-            note(&mut namesakes, Some("d"), "other-db-1", (name, 4)),
-            none
-        );
+        assert_eq!(told, expected);
+        let told = note(&mut namesakes, Some("d"), "other-db-1", (name, 4));
+        assert_eq!(told, expected);
+        assert_eq!(note(&mut namesakes, None, "shop-db-1", (name, 0)), none);
     }
 
     #[test]
     fn what_is_gone_has_no_namesake() {
         let mut namesakes = Namesakes::default();
-        let none: [[String; 2]; 0] = [];
+        let none: [String; 0] = [];
         for last in [1, 0] {
             let told = note(&mut namesakes, Some("b"), "blog-db-1", ("db.lan", last));
             assert_eq!(told, none);

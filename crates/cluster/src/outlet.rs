@@ -4,7 +4,6 @@
 use crate::ledger::Notice;
 use crate::metrics::Families;
 use crate::metrics::Gauges;
-use crate::namesakes::Namesake;
 
 /// Where decisions leave.
 #[derive(Debug)]
@@ -22,21 +21,6 @@ impl Outlet {
     pub(crate) fn tell(&self, notices: Vec<Notice>) {
         for notice in notices {
             self.tell_one(notice);
-        }
-    }
-
-    /// Says which services here and at other members have one name.
-    pub(crate) fn tell_namesakes(&self, found: &[Namesake]) {
-        for namesake in found {
-            let [own, other] = &namesake.projects;
-            tracing::warn!(
-                plugin = "docker-cluster",
-                "services of the projects {own} here and {other} on {} are both called {}, and \
-                 clients reach one or the other: write names {}",
-                namesake.member.name(),
-                namesake.name,
-                namesake.instead()
-            );
         }
     }
 
@@ -59,12 +43,6 @@ impl Outlet {
                 id = member.as_str(),
                 "member leaves"
             ),
-            Notice::Failed(member) => tracing::warn!(
-                plugin = "docker-cluster",
-                member = member.name(),
-                id = member.as_str(),
-                "member failed"
-            ),
             Notice::Withdrawn {
                 member,
                 records,
@@ -80,48 +58,21 @@ impl Outlet {
                     "records of a member withdrawn"
                 );
             }
-            Notice::NameClash(one, other) => {
-                self.metrics.name_clashes.inc();
-                tracing::warn!(
-                    plugin = "docker-cluster",
-                    member = one.name(),
-                    ids = format!("{one} {other}"),
-                    "two members have the same name: both work, but cannot be told apart; \
-                     set node_name (NODE_NAME) on each host"
-                );
-            }
-            Notice::TooManyWishes(member) => tracing::warn!(
-                plugin = "publish",
-                member = member.name(),
-                "a member has too many names to publish: others publish none of them and delete \
-                 no name; raise cluster_max_records on all, or publish fewer"
-            ),
+            Notice::NameClash(..) => self.metrics.name_clashes.inc(),
             Notice::Converged { lag, .. } => self.metrics.convergence.observe(lag.as_secs_f64()),
             Notice::BadMessage(problem) => {
                 self.metrics.bad_messages.inc();
                 tracing::debug!(plugin = "docker-cluster", problem, "unreadable message");
             }
-            Notice::Refused {
-                member,
-                records,
-                why,
-            } => {
-                self.metrics.refused_records.inc_by(records as u64);
-                tracing::warn!(
-                    plugin = "docker-cluster",
-                    member = member.name(),
-                    id = member.as_str(),
-                    records,
-                    reason = why,
-                    "records of a member ignored"
-                );
-            }
+            Notice::Refused { records, .. } => self.metrics.refused_records.inc_by(records as u64),
             Notice::TooMany {
                 unshared,
                 shared,
                 limit,
-                source,
-            } => self.tell_unshared(unshared, shared, limit, source.as_deref()),
+                ..
+            } => self.tell_unshared(unshared, shared, limit),
+            // The warning is logged with the problem, unless the member has a successor.
+            Notice::Failed(id) => tracing::debug!(plugin = "docker-cluster", %id, "found dead"),
             Notice::Gap => self.metrics.gaps.inc(),
             Notice::PullRefused => self.metrics.refused_pull(),
             Notice::Pull => self.metrics.pulls.inc(),
@@ -134,20 +85,10 @@ impl Outlet {
         }
     }
 
-    /// Says how many of our own records are not shared, and counts them.
-    fn tell_unshared(&self, unshared: usize, shared: usize, limit: usize, source: Option<&str>) {
+    /// Counts our own records that are not shared, and logs when all are shared again.
+    fn tell_unshared(&self, unshared: usize, shared: usize, limit: usize) {
         self.gauges.unshared(unshared);
-        if unshared > 0 {
-            tracing::warn!(
-                plugin = "docker-cluster",
-                records = unshared,
-                shared,
-                limit,
-                container = source,
-                "more records than a member may have: so many are not shared; a container is \
-                 shared as a whole or not at all, such as this one (cluster_max_records)"
-            );
-        } else {
+        if unshared == 0 {
             tracing::info!(
                 plugin = "docker-cluster",
                 shared,

@@ -28,10 +28,21 @@ pub(crate) struct Seeds {
 struct Known {
     /// The addresses that were found last.
     addresses: Vec<SocketAddr>,
-    /// What went wrong, as it was reported.
+    /// The error, if the latest lookup failed.
     failure: Option<String>,
     /// Whether a look-up is under way: one that hangs holds a thread.
     busy: bool,
+}
+
+/// The result of the latest lookup of a seed.
+#[derive(Debug)]
+pub(crate) struct Lookup {
+    /// The seed.
+    pub(crate) seed: Seed,
+    /// The addresses that were found last.
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// The error, if the latest lookup failed.
+    pub(crate) failure: Option<String>,
 }
 
 /// How long a look-up is waited for.
@@ -69,11 +80,21 @@ impl Seeds {
         for seed in seeds {
             let known = known.entry(seed.clone()).or_default();
             if late && known.busy {
-                known.failed(seed, "no answer in time");
+                known.failure = Some("no answer in time".to_owned());
             }
             addresses.extend(known.addresses.iter().copied());
         }
         addresses.into_iter().collect()
+    }
+
+    /// Returns the latest result for each seed.
+    pub(crate) fn lookups(&self) -> Vec<Lookup> {
+        let lookup = |(seed, known): (&Seed, &Known)| Lookup {
+            seed: seed.clone(),
+            addresses: known.addresses.clone(),
+            failure: known.failure.clone(),
+        };
+        self.known().iter().map(lookup).collect()
     }
 
     /// Begins a look-up, unless one is under way.
@@ -97,7 +118,7 @@ impl Seeds {
                 let found: BTreeSet<SocketAddr> = found.take(MAX_ADDRESSES).collect();
                 known.found(&seed, found.into_iter().collect());
             }
-            Err(error) => known.failed(&seed, &error.to_string()),
+            Err(error) => known.failure = Some(error.to_string()),
         }
     }
 
@@ -113,7 +134,8 @@ impl Known {
     /// A seed has been looked up.
     fn found(&mut self, seed: &Seed, addresses: Vec<SocketAddr>) {
         if addresses.is_empty() {
-            return self.failed(seed, "no address");
+            self.failure = Some("no address".to_owned());
+            return;
         }
         if self.failure.take().is_some() {
             tracing::info!(
@@ -123,19 +145,6 @@ impl Known {
             );
         }
         self.addresses = addresses;
-    }
-
-    /// A seed cannot be looked up: said once, until that changes.
-    fn failed(&mut self, seed: &Seed, reason: &str) {
-        if self.failure.as_deref() != Some(reason) {
-            tracing::warn!(
-                plugin = "docker-cluster",
-                seed = seed.host,
-                reason,
-                "cannot look up a cluster seed"
-            );
-            self.failure = Some(reason.to_owned());
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::PoisonError;
 
 use arc_swap::ArcSwap;
 use portolan_feed::Board;
+use portolan_problems::Reporter;
 use portolan_target::Ballot;
 use portolan_target::Count;
 use thiserror::Error;
@@ -15,7 +16,9 @@ use tokio::sync::watch;
 
 use crate::advertise::AdvertiseError;
 use crate::attachment::SharedLayer;
+use crate::config::Config;
 use crate::member::Member;
+use crate::problems;
 use crate::versions::Versions;
 
 /// What the task and the handle share.
@@ -64,14 +67,15 @@ impl Shared {
     }
 }
 
-/// Says why there is no member, unless that was `told` last.
-pub(crate) fn tell_once(told: &mut String, error: &StartError) {
-    let reason = error.to_string();
-    if *told != reason {
+/// Reports why membership does not start.
+pub(crate) fn report_not_started(reporter: &Reporter, config: &Config, error: &StartError) {
+    let problem = problems::not_started(&config.name, config.bind.port(), error);
+    reporter.raise_with(problem, |problem| {
         tracing::warn!(
             plugin = "docker-cluster",
-            "no member of the cluster yet: {reason}"
+            problem = problem.kind.code,
+            hint = problem.remedy,
+            "no member of the cluster yet: {error}"
         );
-        *told = reason;
-    }
+    });
 }

@@ -37,12 +37,14 @@ use crate::member::MemberId;
 use crate::metrics::Families;
 use crate::namesakes::Namesakes;
 use crate::outlet::Outlet;
+use crate::problems;
 use crate::secret;
 use crate::seeds::Seeds;
 use crate::shared::Shared;
 use crate::shared::StartError;
 use crate::unjoined::Unjoined;
 
+use health::Health;
 use joining::Finder;
 use joining::Joined;
 use joining::hear;
@@ -51,6 +53,7 @@ use start::QUIET;
 use start::Start;
 use wishes::Wished;
 
+mod health;
 mod joining;
 mod moving;
 mod outgoing;
@@ -121,6 +124,8 @@ pub(crate) struct ClusterTask {
     tasks: TaskTracker,
     /// How many of them may send at a time.
     senders: Arc<Semaphore>,
+    /// Problems.
+    health: Health,
     /// Log and metrics.
     outlet: Outlet,
     /// Makes it leave.
@@ -214,6 +219,7 @@ impl ClusterTask {
             refusals: Refusals::default(),
             tasks,
             senders: Arc::new(Semaphore::new(SENDERS)),
+            health: Health::default(),
             outlet: Outlet {
                 gauges: metrics.gauges(),
                 metrics,
@@ -308,6 +314,7 @@ impl ClusterTask {
     /// Changes the keys, if the secrets have changed.
     async fn set_secrets(&mut self, secrets: Vec<Secret>) {
         if secrets == self.secrets {
+            self.health.reporter.clear(problems::SECRET_NOT_APPLIED, "");
             return;
         }
         let changed = match keys(secrets.clone()).await {
@@ -317,12 +324,20 @@ impl ClusterTask {
                 .map_err(|error| error.to_string()),
             None => Err("no key could be derived".to_owned()),
         };
+        let reporter = &self.health.reporter;
         match changed {
-            Ok(()) => self.secrets = secrets,
-            Err(error) => tracing::error!(
-                plugin = "docker-cluster",
-                "the secrets stay as they are: {error}"
-            ),
+            Ok(()) => {
+                self.secrets = secrets;
+                reporter.clear(problems::SECRET_NOT_APPLIED, "");
+            }
+            Err(error) => reporter.raise_with(problems::secret_not_applied(&error), |problem| {
+                tracing::error!(
+                    plugin = "docker-cluster",
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "the secrets stay as they are: {error}"
+                );
+            }),
         }
     }
 
@@ -334,6 +349,7 @@ impl ClusterTask {
         let refusals = self.gossip.refusals();
         self.outlet.metrics.refused(self.refusals, refusals);
         self.refusals = refusals;
+        self.report_records();
         self.tell_versions(false).await;
         self.follow_address().await;
         self.recover().await;
@@ -358,6 +374,7 @@ impl ClusterTask {
         self.exchange.store(Arc::new(self.ledger.exchange()));
         let views = self.ledger.views(now());
         self.outlet.gauges.show(&views);
+        self.report_membership(&views);
         let ids: Vec<_> = views.iter().map(|view| &view.id).collect();
         self.shared.versions.choose_number(&self.finder.me, &ids);
         let members = views.into_iter().map(member);
@@ -404,9 +421,6 @@ async fn begin(
         encrypted = is_encrypted,
         "Cluster started"
     );
-    if !is_encrypted {
-        advertise::warn_of_open_cluster(config, advertised);
-    }
     Ok(gossip)
 }
 

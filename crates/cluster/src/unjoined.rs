@@ -30,6 +30,16 @@ impl Unjoined {
         is_new
     }
 
+    /// Returns the error of the latest attempt to join an address, if it failed.
+    pub(crate) fn failure(&self, address: &SocketAddr) -> Option<&JoinError> {
+        self.0.get(address)
+    }
+
+    /// Returns the addresses whose latest attempt failed, with the errors.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (&SocketAddr, &JoinError)> {
+        self.0.iter()
+    }
+
     /// Forgets addresses that nobody tries any more, so that there is room for
     /// others.
     pub(crate) fn retain(&mut self, is_tried: impl Fn(&SocketAddr) -> bool) {

@@ -11,6 +11,9 @@ use portolan_table::Row;
 /// Where the names of addresses are.
 const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa\x00"];
 
+/// The reason for refusing a name that `cluster_allowed_zones` excludes.
+pub(crate) const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
+
 /// Whether a member may claim a record; if not, why.
 ///
 /// The names of addresses are held to the reverse zones: a name that exists
@@ -37,7 +40,7 @@ pub(crate) fn check(row: &Row, zones: &[Name]) -> Result<(), &'static str> {
     if zones.is_empty() || zones.iter().any(|zone| subject.is_within(zone)) {
         Ok(())
     } else {
-        Err("a name outside `allowed_zones`")
+        Err(OUTSIDE_ZONES)
     }
 }
 

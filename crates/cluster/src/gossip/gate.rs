@@ -19,6 +19,7 @@ use memberlist_proto::EncryptionAlgorithm;
 use memberlist_proto::SecretKey;
 use tokio::time::Instant;
 
+use super::Mismatch;
 use super::Refusals;
 
 /// Decides at the sockets who is let in, before memberlist reads an octet.
@@ -37,6 +38,8 @@ pub(super) struct Gate {
     announced: AtomicUsize,
     /// Who was told apart lately, and when the log said so.
     told: Mutex<BTreeMap<IpAddr, Instant>>,
+    /// Peers whose connections were refused, with the reason and the time of the last one.
+    mismatches: Mutex<BTreeMap<IpAddr, (Mismatch, Instant)>>,
     /// Connections that were not let in.
     connections: AtomicU64,
     /// Datagrams that were not let in.
@@ -102,6 +105,9 @@ const SILENCE: Duration = Duration::from_secs(300);
 /// So many addresses are remembered for that.
 const MAX_TOLD: usize = 256;
 
+/// How long a refused connection counts. Peers retry at least every 30 seconds.
+const MISMATCH_LIFETIME: Duration = Duration::from_secs(40);
+
 /// memberlist's tag of a label.
 pub(super) const LABELED: u8 = 12;
 
@@ -128,6 +134,7 @@ impl Gate {
             open: Mutex::default(),
             announced: AtomicUsize::new(0),
             told: Mutex::default(),
+            mismatches: Mutex::default(),
             connections: AtomicU64::new(0),
             datagrams: AtomicU64::new(0),
             oversized: AtomicU64::new(0),
@@ -231,8 +238,33 @@ impl Gate {
             Opening::Plaintext => "it has no cluster secret, and we have",
             Opening::Encrypted => "it has a cluster secret, and we have none",
         };
+        self.note_mismatch(ip, opening);
         if self.is_news(ip) {
             tracing::warn!(plugin = "docker-cluster", address = %ip, reason, "refused to talk to a member");
+        }
+    }
+
+    /// Returns the peers whose connections were refused recently, and why.
+    pub(super) fn mismatches(&self) -> Vec<(IpAddr, Mismatch)> {
+        let mut all = lock(&self.mismatches);
+        all.retain(|_, (_, at)| at.elapsed() < MISMATCH_LIFETIME);
+        all.iter().map(|(ip, (it, _))| (*ip, *it)).collect()
+    }
+
+    /// Forgets that connections from an address were refused.
+    pub(super) fn forget_mismatch(&self, ip: IpAddr) {
+        lock(&self.mismatches).remove(&ip);
+    }
+
+    fn note_mismatch(&self, ip: IpAddr, opening: Opening) {
+        let mismatch = match opening {
+            Opening::Ours => Mismatch::Secret,
+            Opening::Label => Mismatch::Label,
+            Opening::Plaintext | Opening::Encrypted => Mismatch::Encryption,
+        };
+        let mut all = lock(&self.mismatches);
+        if all.len() < MAX_TOLD || all.contains_key(&ip) {
+            all.insert(ip, (mismatch, Instant::now()));
         }
     }
 

@@ -10,6 +10,7 @@ use memberlist_proto::SecretKey;
 use ring::digest;
 
 use super::JoinError;
+use super::Mismatch;
 
 /// Version of our protocol, in every label: what does not speak it is another
 /// cluster.
@@ -132,16 +133,22 @@ pub(super) fn join_error(error: &str) -> JoinError {
     let error = error.get(..end).unwrap_or_default();
     let lower = error.to_ascii_lowercase();
     let means = |words: &[&str]| words.iter().any(|word| lower.contains(word));
-    let plain = if means(&["label"]) {
-        "it belongs to another cluster: cluster_label or version differ"
+    let (mismatch, plain) = if means(&["label"]) {
+        (
+            Mismatch::Label,
+            "it belongs to another cluster: cluster_label or version differ",
+        )
     } else if means(&["no installed keys"]) {
-        "its cluster secret is another"
+        (Mismatch::Secret, "its cluster secret is another")
     } else if means(&["key not found", "not encrypted", "encrypt"]) {
-        "one of us has a cluster secret, the other has none"
+        (
+            Mismatch::Encryption,
+            "one of us has a cluster secret, the other has none",
+        )
     } else {
         return JoinError::Unreached(error.to_owned());
     };
-    JoinError::Foreign(format!("{plain} ({error})"))
+    JoinError::Foreign(mismatch, format!("{plain} ({error})"))
 }
 
 #[cfg(test)]
@@ -206,7 +213,7 @@ mod tests {
     fn no_more_is_said_of_a_failure_than_fits_a_line() {
         for (start, foreign) in [("remote error: label ", true), ("remote error: é", false)] {
             let error = join_error(&format!("{start}{}", "é".repeat(1 << 20)));
-            assert_eq!(matches!(error, JoinError::Foreign(_)), foreign);
+            assert_eq!(matches!(error, JoinError::Foreign(..)), foreign);
             assert!(error.to_string().len() < 400);
         }
     }

@@ -82,8 +82,6 @@ pub(crate) enum Notice {
         /// Why.
         why: Withdrawal,
     },
-    /// A member, maybe this one, wants more names published than it may tell others.
-    TooManyWishes(MemberId),
     /// Two members have one name.
     NameClash(MemberId, MemberId),
     /// A set was behind; now it has caught up.

@@ -42,7 +42,7 @@ impl Ledger {
             Ok(Message::Votes(votes)) => self.on_votes(votes, now),
             Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
             Ok(Message::Inquiry(inquiry)) => self.on_inquiry(&inquiry, now, &mut actions),
-            Ok(Message::Statement(statement)) => self.on_statement(statement, &mut actions),
+            Ok(Message::Statement(statement)) => self.on_statement(statement),
             Err(error) => actions.notices.push(Notice::BadMessage(error.text())),
         }
         actions

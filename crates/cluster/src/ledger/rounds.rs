@@ -18,6 +18,9 @@ use crate::wire::Message;
 use crate::wire::Pull;
 use crate::wire::Stamp;
 
+/// The reason for refusing a set that exceeds the limits.
+pub(crate) const TOO_MANY_RECORDS: &str = "more records than a member may have";
+
 /// Between two heartbeats, each with a digest.
 const BEAT: Duration = Duration::from_secs(1);
 
@@ -212,7 +215,7 @@ impl Ledger {
         actions.notices.push(Notice::Refused {
             member: id,
             records,
-            why: "more records than a member may have",
+            why: TOO_MANY_RECORDS,
         });
     }
 

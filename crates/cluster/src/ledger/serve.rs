@@ -20,7 +20,7 @@ use crate::validate;
 use crate::wire::Assertion;
 
 /// How many records were refused, by reason.
-pub(super) type Refusals = BTreeMap<&'static str, usize>;
+pub(crate) type Refusals = BTreeMap<&'static str, usize>;
 
 /// The rows that a member may claim.
 pub(super) fn keep(rows: Vec<Row>, zones: &[Name], refused: &mut Refusals) -> Vec<Row> {

@@ -9,6 +9,7 @@
 //! not reach the provider and another one does.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,6 @@ use portolan_feed::Wish;
 use super::Actions;
 use super::Ledger;
 use super::MAX_MEMBERS;
-use super::Notice;
 use super::Send;
 use super::member::Credit;
 use super::member::Member;
@@ -44,6 +44,8 @@ pub(super) struct Statements {
     encoded: Option<Bytes>,
     /// Those of the others.
     heard: BTreeMap<MemberId, Statement>,
+    /// The members, including this one, whose latest statement exceeded the limits.
+    oversized: BTreeSet<MemberId>,
     /// Who has asked for ours, and how much each may be sent.
     askers: BTreeMap<MemberId, Credit>,
     /// Members that failed or fell silent: where they were, and when.
@@ -82,6 +84,7 @@ impl Statements {
             },
             encoded: None,
             heard: BTreeMap::new(),
+            oversized: BTreeSet::new(),
             askers: BTreeMap::new(),
             missing: BTreeMap::new(),
             offering: None,
@@ -100,6 +103,7 @@ impl Statements {
     fn renew(&mut self, version: u64) {
         self.own.version = (version + 1).min(MAX_VERSION);
         self.encoded = None;
+        self.oversized.remove(&self.own.from);
     }
 }
 
@@ -118,6 +122,8 @@ impl Ledger {
         self.note_missing(now);
         let all = &mut self.statements;
         all.heard.retain(|id, _| self.members.contains_key(id));
+        all.oversized
+            .retain(|id| *id == self.me || all.heard.contains_key(id));
         all.askers.retain(|id, _| self.members.contains_key(id));
         all.offering = (!offers.is_empty()).then(|| all.offering.unwrap_or(now));
         let missing = all
@@ -202,6 +208,11 @@ impl Ledger {
         }
     }
 
+    /// Returns the members that have more names to publish than a statement may contain.
+    pub(crate) fn oversized_statements(&self) -> impl Iterator<Item = &MemberId> {
+        self.statements.oversized.iter()
+    }
+
     /// A member asks for our statement.
     pub(super) fn on_inquiry(&mut self, inquiry: &Inquiry, now: Instant, actions: &mut Actions) {
         if inquiry.have > self.statements.own.version {
@@ -214,7 +225,7 @@ impl Ledger {
     }
 
     /// Takes the statement of a member, without the names that it may not claim.
-    pub(super) fn on_statement(&mut self, mut statement: Statement, actions: &mut Actions) {
+    pub(super) fn on_statement(&mut self, mut statement: Statement) {
         let known = self.statements.heard.get(&statement.from);
         let is_online = self
             .members
@@ -236,11 +247,11 @@ impl Ledger {
             *wishes = wishes.iter().filter(is_allowed).cloned().collect();
         }
         if wanted.values().map(|it| it.len().max(1)).sum::<usize>() > self.rules.max_records {
-            actions
-                .notices
-                .push(Notice::TooManyWishes(statement.from.clone()));
             wanted.clear();
             statement.is_complete = false;
+            self.statements.oversized.insert(statement.from.clone());
+        } else {
+            self.statements.oversized.remove(&statement.from);
         }
         self.statements
             .heard
@@ -260,6 +271,7 @@ impl Ledger {
             own,
             encoded,
             askers,
+            oversized,
             ..
         } = &mut self.statements;
         let octets = encoded.get_or_insert_with(|| {
@@ -267,9 +279,7 @@ impl Ledger {
             if whole.len() <= self.rules.max_octets && Message::decode(&whole).is_ok() {
                 return whole;
             }
-            actions
-                .notices
-                .push(Notice::TooManyWishes(own.from.clone()));
+            oversized.insert(own.from.clone());
             Message::Statement(Statement {
                 is_complete: false,
                 wanted: Arc::default(),

@@ -78,7 +78,7 @@ impl ClusterTask {
             return;
         }
         match failure {
-            Some(error @ JoinError::Foreign(_)) => {
+            Some(error @ JoinError::Foreign(..)) => {
                 tracing::warn!(plugin = "docker-cluster", %address, %error, "cannot join");
             }
             Some(error @ JoinError::Unreached(_)) => {

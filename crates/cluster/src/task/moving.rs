@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ use crate::gossip::Gossip;
 use crate::member::MemberId;
 use crate::panics::take_panic;
 use crate::shared::StartError;
-use crate::shared::tell_once;
+use crate::shared::report_not_started;
 
 /// How long an address has to be gone before the member moves. By then names point
 /// to the next address, and others have been told.
@@ -79,11 +80,11 @@ impl ClusterTask {
         // What has panicked up to now is replaced.
         take_panic();
         let me = MemberId::new(&self.config.name, rand::random());
-        let mut told = String::new();
+        let reporter = Reporter::new();
         let gossip = loop {
             match self.begin_anew(&me, &next).await {
                 Ok(gossip) => break gossip,
-                Err(error) => tell_once(&mut told, &error),
+                Err(error) => report_not_started(&reporter, &self.config, &error),
             }
             let pause = tokio::time::sleep(RETRY);
             if self.stop.run_until_cancelled(pause).await.is_none() {

@@ -75,8 +75,7 @@ impl ClusterTask {
         };
         for change in &changes {
             let LocalChange { key, origin, rows } = change;
-            let found = self.namesakes.note(None, *key, origin, rows);
-            self.outlet.tell_namesakes(&found);
+            self.namesakes.note(None, *key, origin, rows);
         }
         let actions = self.ledger.local(changes, now());
         self.perform(actions).await;
@@ -99,10 +98,8 @@ impl ClusterTask {
         self.shared.versions.hear(versions);
         for change in &changes {
             let (member, origin) = (Some(&change.member), &change.origin);
-            let found = self
-                .namesakes
+            self.namesakes
                 .note(member, change.key, origin, &change.rows);
-            self.outlet.tell_namesakes(&found);
         }
         if !changes.is_empty() {
             for layer in &self.known {
@@ -120,6 +117,7 @@ impl ClusterTask {
                 self.joiner.forget(id);
             }
         }
+        self.note_problems(&notices);
         self.outlet.tell(notices);
     }
 

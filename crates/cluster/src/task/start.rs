@@ -65,6 +65,8 @@ impl ClusterTask {
         if complete || now.duration_since(*began) >= LONGEST {
             let settling = Arc::new(Settling(settled.clone()));
             self.start.is_over = true;
+            // Before the server counts as ready, so that it is not called healthy while alone.
+            self.report_membership(&self.ledger.views(now.into_std()));
             for layer in &self.known {
                 await_table(layer, Arc::clone(&settling)).await;
             }

@@ -121,10 +121,9 @@ fn a_statement_that_is_too_large_is_told_of_at_both_ends() {
         statement(&from, 1, true),
         Message::Inquiry(Inquiry { from, have: 0 }),
     ] {
-        assert!(matches!(
-            bench.receive(&message).notices[..],
-            [Notice::TooManyWishes(_)]
-        ));
+        let before = bench.ledger.oversized_statements().count();
+        bench.receive(&message);
+        assert_eq!(bench.ledger.oversized_statements().count(), before + 1);
     }
     assert!(others(&mut bench).doubt.is_some());
 }

@@ -1,0 +1,315 @@
+//! The problems that a cluster member reports.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use portolan_problems::{Kind, Problem};
+
+use crate::config::Seed;
+use crate::gossip::Mismatch;
+use crate::member::MemberId;
+use crate::namesakes::Namesake;
+use crate::shared::StartError;
+use crate::validate::OUTSIDE_ZONES;
+
+pub(crate) const ALONE: Kind = Kind::critical("alone");
+pub(crate) const MEMBER_FAILED: Kind = Kind::critical("member_failed");
+pub(crate) const MEMBER_REFUSED: Kind = Kind::warning("member_refused");
+pub(crate) const NAME_CLASH: Kind = Kind::warning("name_clash");
+pub(crate) const SEED_UNRESOLVED: Kind = Kind::warning("seed_unresolved");
+pub(crate) const SEED_UNREACHABLE: Kind = Kind::warning("seed_unreachable");
+pub(crate) const DISCOVERY_FAILS: Kind = Kind::warning("discovery_fails");
+pub(crate) const SECRET_NOT_APPLIED: Kind = Kind::warning("cluster_secret_not_applied");
+pub(crate) const RECORD_LIMIT: Kind = Kind::warning("cluster_record_limit");
+pub(crate) const RECORDS_IGNORED: Kind = Kind::notice("member_records_ignored");
+pub(crate) const SERVICE_CLASH: Kind = Kind::notice("cluster_service_clash");
+pub(crate) const RECORDS_HOST_LOCAL: Kind = Kind::info("records_host_local");
+pub(crate) const UNPROTECTED: Kind = Kind::info("cluster_unprotected");
+
+/// The directive that configures a member.
+pub(crate) const PLUGIN: &str = "docker-cluster";
+
+/// The most likely reason why a member has no peers.
+pub(crate) enum Isolation<'a> {
+    /// The peer at this address has other settings.
+    Refused(IpAddr, Mismatch),
+    /// This seed cannot be joined, with the error.
+    SeedUnreachable(SocketAddr, String),
+    /// This seed has no address.
+    SeedUnresolved(&'a Seed),
+    /// The seeds lead only to this member.
+    NoOtherSeed,
+    /// There are no seeds, and no member was found by broadcast.
+    NothingDiscovered { port: u16, discovery_port: u16 },
+}
+
+pub(crate) fn alone(name: &str, isolation: &Isolation<'_>) -> Problem {
+    let (cause, remedy) = match isolation {
+        Isolation::Refused(ip, mismatch) => {
+            (mismatch_cause(*ip, *mismatch), mismatch_remedy(*mismatch))
+        }
+        // The seed is left out of the remedy, which has to stay the same while several fail.
+        Isolation::SeedUnreachable(address, error) => (
+            format!("The seed {address} cannot be joined: {error}."),
+            format!("On the hosts in cluster_seeds, {}.", checks(address.port())),
+        ),
+        Isolation::SeedUnresolved(seed) => (
+            format!("The seed {} cannot be resolved.", seed.host),
+            RESOLVE_SEED.to_owned(),
+        ),
+        Isolation::NoOtherSeed => (
+            "No seed leads to another member.".to_owned(),
+            "Add the other hosts to cluster_seeds.".to_owned(),
+        ),
+        Isolation::NothingDiscovered {
+            port,
+            discovery_port,
+        } => (
+            "No other member was found by broadcast.".to_owned(),
+            format!(
+                "List the other hosts in cluster_seeds, or let broadcasts reach them on UDP port \
+                 {discovery_port}. On those hosts, {}.",
+                checks(*port)
+            ),
+        ),
+    };
+    problem(ALONE, name, format!("{name} is alone in its cluster."))
+        .with_detail(format!("{cause} The names of other hosts are not served."))
+        .with_remedy(remedy)
+}
+
+pub(crate) fn not_started(name: &str, port: u16, error: &StartError) -> Problem {
+    let remedy = match error {
+        StartError::Advertise(_) => "Connect this host to its network, or set \
+             cluster_advertise_addr to the address at which other members reach it."
+            .to_owned(),
+        StartError::Membership(_) => format!(
+            "Check that cluster_bind_addr is an address of this host and that no other program \
+             uses TCP or UDP port {port}."
+        ),
+        StartError::Thread(_) | StartError::Interrupted => "Restart the server.".to_owned(),
+    };
+    problem(ALONE, name, format!("{name} cannot join its cluster."))
+        .with_detail(format!("Cluster membership does not start: {error}."))
+        .with_remedy(remedy)
+}
+
+pub(crate) fn member_failed(
+    name: &str,
+    address: SocketAddr,
+    is_served: bool,
+    mismatch: Option<Mismatch>,
+) -> Problem {
+    let records = match is_served {
+        true => "Its names are still served.",
+        false => "Its names are withdrawn.",
+    };
+    let (cause, remedy) = match mismatch {
+        Some(it) => (mismatch_cause(address.ip(), it), mismatch_remedy(it)),
+        None => (
+            format!("It stopped responding at {address}."),
+            format!(
+                "On {name}, {}. If the host was removed, this problem clears after an hour.",
+                checks(address.port())
+            ),
+        ),
+    };
+    let title = format!("The cluster member {name} is unreachable.");
+    problem(MEMBER_FAILED, name, title)
+        .with_detail(format!("{cause} {records}"))
+        .with_remedy(remedy)
+}
+
+pub(crate) fn member_refused(ip: IpAddr, mismatch: Mismatch) -> Problem {
+    let title = format!("The server at {ip} is not accepted as a cluster member.");
+    let cause = mismatch_cause(ip, mismatch);
+    problem(MEMBER_REFUSED, ip.to_string(), title)
+        .with_detail(format!("{cause} No names are shared with it."))
+        .with_remedy(mismatch_remedy(mismatch))
+}
+
+pub(crate) fn name_clash(name: &str) -> Problem {
+    let title = format!("Two cluster members are called {name}.");
+    problem(NAME_CLASH, name, title)
+        .with_detail("Both work, but logs and metrics cannot tell them apart.")
+        .with_remedy("Set a different node_name (NODE_NAME) on each host, and restart it.")
+}
+
+pub(crate) fn seed_unresolved(seed: &Seed, error: &str) -> Problem {
+    let title = format!("The cluster seed {} cannot be resolved.", seed.host);
+    problem(SEED_UNRESOLVED, &*seed.host, title)
+        .with_detail(format!("The lookup fails: {error}."))
+        .with_remedy(RESOLVE_SEED)
+}
+
+pub(crate) fn seed_unreachable(seed: &Seed, address: SocketAddr, error: &str) -> Problem {
+    let Seed { host, port } = seed;
+    let title = format!("The cluster seed {host} cannot be joined on port {port}.");
+    problem(SEED_UNREACHABLE, format!("{host} port {port}"), title)
+        .with_detail(format!("Joining {address} fails: {error}."))
+        .with_remedy(format!(
+            "On {host}, {}. If the host was removed, delete it from cluster_seeds.",
+            checks(*port)
+        ))
+}
+
+pub(crate) fn cannot_listen(port: u16, error: &io::Error) -> Problem {
+    let remedy = match error.kind() {
+        io::ErrorKind::AddrInUse => format!(
+            "Stop the program that uses UDP port {port}, change discovery_port on all members, \
+             or list the other hosts in cluster_seeds."
+        ),
+        _ => "Change discovery_port on all members, or list the other hosts in cluster_seeds."
+            .to_owned(),
+    };
+    let title = "Cluster members cannot be discovered.";
+    problem(DISCOVERY_FAILS, format!("port {port}"), title)
+        .with_detail(format!(
+            "Listening on UDP port {port} fails: {error}. It is retried every 30 seconds."
+        ))
+        .with_remedy(remedy)
+}
+
+pub(crate) fn cannot_broadcast(to: SocketAddr, error: &io::Error) -> Problem {
+    let title = "Broadcasts to cluster members cannot be sent.";
+    problem(DISCOVERY_FAILS, "broadcast", title)
+        .with_detail(format!("Sending to {to} fails: {error}."))
+        .with_remedy(format!(
+            "Check that this host has a route to its network and that its firewall allows \
+             broadcasts to UDP port {}, or list the other hosts in cluster_seeds.",
+            to.port()
+        ))
+}
+
+pub(crate) fn secret_not_applied(error: &str) -> Problem {
+    let title = "The changed cluster secret is not in effect.";
+    problem(SECRET_NOT_APPLIED, "", title)
+        .with_detail(format!("The previous setting is still used: {error}."))
+        .with_remedy("Restart the server. Turning encryption on or off needs that on all members.")
+}
+
+pub(crate) fn records_unshared(unshared: usize, limit: usize, source: Option<&str>) -> Problem {
+    let example = source.map(|source| format!(", including those of {source}"));
+    let title = "This host has more records than it may share with the cluster.";
+    problem(RECORD_LIMIT, "", title)
+        .with_detail(format!(
+            "The limit is {limit} records or 8 MiB. Other members do not get {unshared} records{}.",
+            example.unwrap_or_default()
+        ))
+        .with_remedy(RAISE_LIMIT)
+}
+
+pub(crate) fn too_many_records(member: &MemberId, records: usize) -> Problem {
+    let name = member.name();
+    let title = format!("The cluster member {name} has more records than this server accepts.");
+    problem(RECORD_LIMIT, name, title)
+        .with_detail(format!(
+            "It has at least {records} records. Changes to its names are ignored."
+        ))
+        .with_remedy(RAISE_LIMIT)
+}
+
+pub(crate) fn too_many_wishes(member: &MemberId) -> Problem {
+    let name = member.name();
+    let title = format!("The cluster member {name} has too many names to publish.");
+    Problem::new(RECORD_LIMIT, format!("{name} publish"), title)
+        .with_plugin("publish")
+        .with_detail("Other members publish none of them, and delete no published name.")
+        .with_remedy(RAISE_LIMIT)
+}
+
+pub(crate) fn records_ignored(member: &MemberId, records: usize, reason: &str) -> Problem {
+    let name = member.name();
+    let remedy = match reason {
+        OUTSIDE_ZONES => {
+            format!("Add their zones to cluster_allowed_zones, or remove the names on {name}.")
+        }
+        _ => format!("Correct or remove the names on {name}."),
+    };
+    let title = format!("Records of the cluster member {name} are ignored.");
+    problem(RECORDS_IGNORED, format!("{name}: {reason}"), title)
+        .with_detail(format!("{records} of its records contain {reason}."))
+        .with_remedy(remedy)
+}
+
+pub(crate) fn records_host_local(records: usize, reason: &str) -> Problem {
+    let title = "Some records are served only on this host.";
+    problem(RECORDS_HOST_LOCAL, reason, title)
+        .with_detail(format!(
+            "Records that are not shared with the cluster because they contain {reason}: {records}."
+        ))
+        .with_remedy(
+            "To share them, use ordinary host names, and addresses that other hosts can reach \
+             (not loopback) in host_ip and portolan.target.",
+        )
+}
+
+pub(crate) fn service_clash(clash: &Namesake) -> Problem {
+    let Namesake {
+        name,
+        projects: [own, other],
+        member,
+    } = clash;
+    let text = name.to_string();
+    let title = format!("Two services are called {}.", text.trim_end_matches('.'));
+    problem(SERVICE_CLASH, text, title)
+        .with_zone(name)
+        .with_detail(format!(
+            "Clients reach either the project {own} on this host or the project {other} on {}.",
+            member.name()
+        ))
+        .with_remedy(format!("Use the pattern: names {}", clash.instead()))
+}
+
+pub(crate) fn unprotected(ip: IpAddr) -> Problem {
+    let title = "The cluster has a public address and no secret.";
+    problem(UNPROTECTED, "", title)
+        .with_detail(format!("Anyone who reaches {ip} can join and claim names."))
+        .with_remedy("Set the same CLUSTER_SECRET on all members, and restart them.")
+}
+
+const RESOLVE_SEED: &str =
+    "Correct the name in cluster_seeds, make it resolvable on this host, or use an address.";
+
+const RAISE_LIMIT: &str = "Raise cluster_max_records on all members, or use fewer names. A \
+                           member never shares more than 8 MiB.";
+
+fn problem(kind: Kind, subject: impl Into<String>, title: impl Into<String>) -> Problem {
+    Problem::new(kind, subject, title).with_plugin(PLUGIN)
+}
+
+/// What to check on a host that does not respond.
+fn checks(port: u16) -> String {
+    format!(
+        "check that the server runs with cluster_enabled, and that the firewall and \
+         cluster_networks let this host reach port {port} over TCP and UDP"
+    )
+}
+
+fn mismatch_cause(ip: IpAddr, mismatch: Mismatch) -> String {
+    match mismatch {
+        Mismatch::Secret => format!("The server at {ip} uses a different cluster secret."),
+        Mismatch::Encryption => {
+            format!("Only one of this server and the one at {ip} has a cluster secret.")
+        }
+        Mismatch::Label => {
+            format!("The server at {ip} uses a different cluster_label or protocol version.")
+        }
+        Mismatch::Network => format!("The address {ip} is outside cluster_networks."),
+    }
+}
+
+fn mismatch_remedy(mismatch: Mismatch) -> String {
+    let remedy = match mismatch {
+        Mismatch::Secret | Mismatch::Encryption => {
+            "Set the same secret (CLUSTER_SECRET or cluster_secret_file) on all members, and \
+             restart those that you change. Separate clusters need different values of \
+             cluster_label."
+        }
+        Mismatch::Label => {
+            "Set the same cluster_label on all members, and restart those that you change."
+        }
+        Mismatch::Network => "Add the address to cluster_networks, and restart this server.",
+    };
+    remedy.to_owned()
+}

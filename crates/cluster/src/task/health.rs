@@ -1,0 +1,433 @@
+//! Keeps the problems of a member in line with membership, joins and the ledger.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Instant;
+
+use portolan_problems::{Problem, Reporter};
+
+use super::{ClusterTask, now};
+use crate::advertise;
+use crate::config::Seed;
+use crate::gossip::{JoinError, Mismatch};
+use crate::ledger::{Ledger, MAX_MEMBERS, MISSED, Notice, Refusals, TOO_MANY_RECORDS, View};
+use crate::member::MemberId;
+use crate::problems::{self, Isolation, PLUGIN};
+use crate::seeds::Lookup;
+
+/// The problems of a member, and the state that only they need.
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    pub(super) reporter: Reporter,
+    /// Failed members, with their address and the time of the failure. The ledger forgets them
+    /// after a minute, but their names are still missing.
+    failed: BTreeMap<MemberId, (SocketAddr, Instant)>,
+    /// Members whose sets exceed the limit, with the number of their records.
+    oversized: BTreeMap<MemberId, usize>,
+    /// Members with records that fail validation.
+    invalid: BTreeMap<MemberId, Invalid>,
+}
+
+#[derive(Debug, Default)]
+struct Invalid {
+    /// The epoch and version of the set that was counted. Counting reads the whole set.
+    counted: Option<(u64, u64)>,
+    refusals: Refusals,
+}
+
+/// The peers with which a connection fails because of different settings.
+type Mismatches = BTreeMap<IpAddr, Mismatch>;
+
+// === impl ClusterTask ===
+
+impl ClusterTask {
+    /// Takes the notices of the ledger that begin or end a problem.
+    pub(super) fn note_problems(&mut self, notices: &[Notice]) {
+        let health = &mut self.health;
+        for notice in notices {
+            match notice {
+                Notice::Joined(id, address) => {
+                    self.gossip.forget_mismatch(address.ip());
+                    // A member that returns does not send its records again.
+                    health.invalid.entry(id.clone()).or_default();
+                }
+                Notice::TooMany {
+                    unshared,
+                    shared,
+                    limit,
+                    source,
+                } => health.report_unshared(*unshared, *shared, *limit, source.as_deref()),
+                Notice::Left(id) => drop(health.failed.remove(id)),
+                Notice::Refused {
+                    member,
+                    records,
+                    why: TOO_MANY_RECORDS,
+                } => drop(health.oversized.insert(member.clone(), *records)),
+                Notice::Refused { member, .. } => {
+                    health.invalid.entry(member.clone()).or_default().counted = None;
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Raises and clears the problems that concern other members and seeds.
+    pub(super) fn report_membership(&mut self, views: &[View]) {
+        self.health.track_failures(views, now());
+        for view in views.iter().filter(|view| is_live(view)) {
+            self.unjoined
+                .retain(|address| Some(*address) != view.address);
+        }
+        let seeds = self.seeds.lookups();
+        let is_alone = self.start.is_over && views.len() == 1 && self.health.failed.is_empty();
+        let mismatches = self.mismatches(&seeds, is_alone);
+        let reporter = &self.health.reporter;
+        let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
+        let alone = alone.map(|cause| problems::alone(&self.config.name, &cause));
+        reporter.replace(problems::ALONE, alone);
+        self.health.report_failures(views, &mismatches);
+        let refused = mismatches.iter();
+        let refused = refused.map(|(ip, mismatch)| problems::member_refused(*ip, *mismatch));
+        reporter.replace(problems::MEMBER_REFUSED, refused);
+        self.report_unresolved(&seeds);
+        let unreachable = seeds.iter().filter(|_| !is_alone);
+        let unreachable = unreachable.filter_map(|it| self.unreachable(it, &mismatches));
+        reporter.replace(problems::SEED_UNREACHABLE, unreachable);
+        self.report_clashes();
+        self.report_exposure();
+    }
+
+    /// Raises and clears the problems that concern records. This can read whole sets.
+    pub(super) fn report_records(&mut self) {
+        let (health, ledger) = (&mut self.health, &self.ledger);
+        health.oversized.retain(|id, _| ledger.is_oversized(id));
+        health.invalid.entry(self.finder.me.clone()).or_default();
+        health.invalid.retain(|id, invalid| {
+            let version = ledger.version_of(id);
+            if version.is_none() || std::mem::replace(&mut invalid.counted, version) != version {
+                invalid.refusals = ledger.refusals(id);
+            }
+            !invalid.refusals.is_empty()
+        });
+        health.report_limits(ledger);
+        health.report_invalid(&self.finder.me);
+    }
+
+    /// Returns the mismatches that indicate a mistake.
+    ///
+    /// Another label or an excluded network is how separate clusters share a network, so these
+    /// count only for a peer that is expected to be a member.
+    fn mismatches(&self, seeds: &[Lookup], is_alone: bool) -> Mismatches {
+        let failed = self.health.failed.values().map(|(address, _)| address);
+        let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
+        let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
+        let mut all = Mismatches::new();
+        for (ip, mismatch) in self.gossip.mismatches() {
+            if mismatch.concerns_secret() || is_expected(ip) {
+                all.insert(ip, mismatch);
+            }
+        }
+        for (address, error) in self.unjoined.failures() {
+            let ip = address.ip();
+            let mismatch = match error {
+                JoinError::Foreign(mismatch, _) => *mismatch,
+                JoinError::Unreached(_) if !self.gossip.allows(ip) => Mismatch::Network,
+                JoinError::Unreached(_) => continue,
+            };
+            let is_needed = match seeds.iter().find(|it| it.addresses.contains(address)) {
+                Some(seed) => self.join_error(seed).is_some(),
+                None => is_expected(ip) || is_alone && seeds.is_empty(),
+            };
+            if mismatch.concerns_secret() || is_needed {
+                all.insert(ip, mismatch);
+            }
+        }
+        all
+    }
+
+    fn isolation<'s>(&self, seeds: &'s [Lookup], mismatches: &Mismatches) -> Isolation<'s> {
+        if let Some((ip, mismatch)) = mismatches.first_key_value() {
+            Isolation::Refused(*ip, *mismatch)
+        } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
+            Isolation::SeedUnreachable(address, error.to_string())
+        } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
+            Isolation::SeedUnresolved(&lookup.seed)
+        } else if let Some(address) = self.former_peer(seeds) {
+            Isolation::SeedUnreachable(address, "it is not a member at present".to_owned())
+        } else if self.heard.is_none() {
+            Isolation::NoOtherSeed
+        } else {
+            Isolation::NothingDiscovered {
+                port: self.config.bind.port(),
+                discovery_port: self.config.discovery_port,
+            }
+        }
+    }
+
+    /// Returns the address of a seed that has not been tried since it left the cluster.
+    fn former_peer(&self, seeds: &[Lookup]) -> Option<SocketAddr> {
+        let own = self.advertised.address;
+        let others = seeds.iter().filter(|it| !it.addresses.contains(&own));
+        others.flat_map(|it| &it.addresses).copied().next()
+    }
+
+    /// Returns an address of a seed and its error, if none of its addresses can be joined.
+    fn join_error(&self, seed: &Lookup) -> Option<(SocketAddr, &JoinError)> {
+        let errors = seed.addresses.iter();
+        let errors = errors.map(|address| Some((*address, self.unjoined.failure(address)?)));
+        errors.collect::<Option<Vec<_>>>()?.first().copied()
+    }
+
+    /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
+    fn unreachable(&self, seed: &Lookup, mismatches: &Mismatches) -> Option<Problem> {
+        let (address, error) = self.join_error(seed)?;
+        let mut failed = self.health.failed.values();
+        let is_covered = mismatches.contains_key(&address.ip())
+            || failed.any(|(failed, _)| seed.addresses.contains(failed));
+        (!is_covered).then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string()))
+    }
+
+    fn report_unresolved(&self, seeds: &[Lookup]) {
+        let reporter = &self.health.reporter;
+        let failures = seeds.iter();
+        let failures = failures.filter_map(|it| Some((&it.seed, it.failure.as_deref()?)));
+        let failures: Vec<(&Seed, &str)> = failures.collect();
+        reporter.retain(problems::SEED_UNRESOLVED, |host| {
+            failures.iter().any(|(seed, _)| seed.host == host)
+        });
+        for (seed, reason) in failures {
+            reporter.raise_with(problems::seed_unresolved(seed, reason), |problem| {
+                tracing::warn!(
+                    plugin = PLUGIN,
+                    seed = seed.host,
+                    reason,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "cannot look up a cluster seed"
+                );
+            });
+        }
+    }
+
+    fn report_clashes(&self) {
+        let reporter = &self.health.reporter;
+        let clashes: Vec<_> = self.ledger.clashes().collect();
+        reporter.retain(problems::NAME_CLASH, |name| {
+            clashes.iter().any(|(one, _)| one.name() == name)
+        });
+        for (one, other) in clashes {
+            reporter.raise_with(problems::name_clash(one.name()), |problem| {
+                tracing::warn!(
+                    plugin = PLUGIN,
+                    member = one.name(),
+                    ids = format!("{one} {other}"),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "two members have the same name: both work, but cannot be told apart; \
+                     set node_name (NODE_NAME) on each host"
+                );
+            });
+        }
+    }
+
+    fn report_exposure(&self) {
+        let ip = self.advertised.address.ip();
+        let is_open =
+            self.secrets.is_empty() && advertise::is_exposed(&self.config, &self.advertised);
+        let problem = is_open.then(|| problems::unprotected(ip));
+        let reporter = &self.health.reporter;
+        reporter.replace_with(problems::UNPROTECTED, problem, |problem| {
+            tracing::warn!(
+                plugin = PLUGIN,
+                address = %ip,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "members reach this one at a public address and there is no secret: anybody can \
+                 join and claim names; set CLUSTER_SECRET"
+            );
+        });
+    }
+}
+
+// === impl Health ===
+
+impl Health {
+    /// Remembers failed members until they are back, possibly as a new process, or for an hour.
+    fn track_failures(&mut self, views: &[View], now: Instant) {
+        let is_failed = |view: &View| matches!(view.state, "failed" | "silent");
+        for view in views.iter().filter(|view| is_failed(view)) {
+            if let Some(address) = view.address.filter(|_| self.failed.len() < MAX_MEMBERS) {
+                self.failed.entry(view.id.clone()).or_insert((address, now));
+            }
+        }
+        self.failed.retain(|id, (address, since)| {
+            let mut live = views.iter().filter(|view| is_live(view));
+            let is_back = live.any(|it| it.id.name() == id.name() || it.address == Some(*address));
+            let is_listed = views.iter().any(|view| view.id == *id);
+            !is_back && (is_listed || now < *since + MISSED)
+        });
+    }
+
+    fn report_failures(&self, views: &[View], mismatches: &Mismatches) {
+        // A host whose server keeps crashing has one entry for each process.
+        let mut latest: Vec<_> = self.failed.iter().collect();
+        latest.sort_by_key(|(_, (_, since))| *since);
+        let latest: BTreeMap<_, _> = latest.into_iter().map(|it| (it.0.name(), it)).collect();
+        self.reporter
+            .retain(problems::MEMBER_FAILED, |name| latest.contains_key(name));
+        for (member, (id, (address, _))) in latest {
+            let is_served = views.iter().any(|view| view.id == *id && view.served);
+            let mismatch = mismatches.get(&address.ip()).copied();
+            let problem = problems::member_failed(member, *address, is_served, mismatch);
+            self.reporter.raise_with(problem, |problem| {
+                tracing::warn!(
+                    plugin = PLUGIN,
+                    member,
+                    id = id.as_str(),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "member failed"
+                );
+            });
+        }
+    }
+
+    fn report_unshared(&self, records: usize, shared: usize, limit: usize, source: Option<&str>) {
+        let problem = problems::records_unshared(records, limit, source);
+        if records == 0 {
+            self.reporter.clear(problem.kind, &problem.subject);
+            return;
+        }
+        self.reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = PLUGIN,
+                records,
+                shared,
+                limit,
+                container = source,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "more records than a member may have: so many are not shared; a container is \
+                 shared as a whole or not at all, such as this one (cluster_max_records)"
+            );
+        });
+    }
+
+    fn report_limits(&self, ledger: &Ledger) {
+        // The empty subject belongs to `report_unshared`.
+        let mut subjects = vec![String::new()];
+        for (id, records) in &self.oversized {
+            let problem = problems::too_many_records(id, *records);
+            subjects.push(problem.subject.clone());
+            self.raise_ignored(problem, id, *records, TOO_MANY_RECORDS);
+        }
+        for id in ledger.oversized_statements() {
+            let problem = problems::too_many_wishes(id);
+            subjects.push(problem.subject.clone());
+            self.reporter.raise_with(problem, |problem| {
+                tracing::warn!(
+                    plugin = "publish",
+                    member = id.name(),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "a member has too many names to publish: others publish none of them and \
+                     delete no name; raise cluster_max_records on all, or publish fewer"
+                );
+            });
+        }
+        let is_current = |subject: &str| subjects.iter().any(|it| it == subject);
+        self.reporter.retain(problems::RECORD_LIMIT, is_current);
+    }
+
+    fn report_invalid(&self, me: &MemberId) {
+        let mut subjects = Vec::new();
+        for (id, invalid) in &self.invalid {
+            for (reason, records) in &invalid.refusals {
+                let problem = match id == me {
+                    true => problems::records_host_local(*records, reason),
+                    false => problems::records_ignored(id, *records, reason),
+                };
+                subjects.push(problem.subject.clone());
+                self.raise_ignored(problem, id, *records, reason);
+            }
+        }
+        for kind in [problems::RECORDS_HOST_LOCAL, problems::RECORDS_IGNORED] {
+            let is_current = |subject: &str| subjects.iter().any(|it| it == subject);
+            self.reporter.retain(kind, is_current);
+        }
+    }
+
+    fn raise_ignored(&self, problem: Problem, id: &MemberId, records: usize, reason: &str) {
+        self.reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = PLUGIN,
+                member = id.name(),
+                id = id.as_str(),
+                records,
+                reason,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "records of a member ignored"
+            );
+        });
+    }
+}
+
+fn is_live(view: &View) -> bool {
+    matches!(view.state, "self" | "alive")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn view(name: &str, boot: u64, port: u16, state: &'static str) -> View {
+        View {
+            id: MemberId::new(name, boot),
+            address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
+            state,
+            epoch: 1,
+            version: 1,
+            records: 0,
+            served: false,
+            is_ignored: false,
+            complete: true,
+        }
+    }
+
+    fn reported(health: &mut Health, views: &[View], now: Instant) -> usize {
+        health.track_failures(views, now);
+        health.report_failures(views, &Mismatches::new());
+        health.reporter.active().len()
+    }
+
+    #[test]
+    fn a_failed_member_is_reported_for_an_hour_after_the_ledger_forgets_it() {
+        let (mut health, start) = (Health::default(), now());
+        assert_eq!(
+            reported(&mut health, &[view("b", 1, 2, "failed")], start),
+            1
+        );
+        let second = Duration::from_secs(1);
+        assert_eq!(reported(&mut health, &[], start + MISSED - second), 1);
+        assert_eq!(reported(&mut health, &[], start + MISSED), 0);
+    }
+
+    #[test]
+    fn a_successor_with_the_same_name_or_address_ends_a_failure() {
+        for (successor, left) in [
+            (view("b", 2, 3, "alive"), 0),
+            (view("c", 2, 2, "alive"), 0),
+            (view("c", 2, 3, "alive"), 1),
+        ] {
+            let (mut health, failed) = (Health::default(), view("b", 1, 2, "failed"));
+            assert_eq!(
+                reported(&mut health, std::slice::from_ref(&failed), now()),
+                1
+            );
+            assert_eq!(reported(&mut health, &[failed, successor], now()), left);
+        }
+    }
+}
