@@ -12,8 +12,8 @@ use super::site::container;
 use crate::cli::site;
 use crate::cli::site::BINARY;
 use crate::cli::site::Ports;
-use crate::console::problems::await_problem;
 use crate::observe::explain::check_shown;
+use crate::problems::await_raised;
 
 /// A zone with 12 names that are ours.
 fn zone() -> String {
@@ -61,11 +61,7 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
     }
     ensure!(peer.look_up("n1.example.org", "A")? == "198.51.100.1");
     ensure!(!run(&["publish"])?.0, "held names are not in the exit code");
-    await_problem(
-        &publisher.site,
-        "publish_held",
-        Some("11 names of example.org wait to be deleted."),
-    )?;
+    await_raised(&publisher.site, "publish_held", "11 names would be deleted")?;
     check_shown(
         publisher.site.ports.health,
         "name=n1.example.org",

@@ -15,11 +15,11 @@ use super::site::Publisher;
 use super::site::container;
 use crate::cli::site::Site;
 use crate::console::lists::told;
-use crate::console::problems::await_problem;
 use crate::console::schema::Api;
 use crate::observe::explain::await_told;
 use crate::observe::explain::check_shown;
 use crate::observe::http;
+use crate::problems::await_raised;
 
 #[test]
 fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
@@ -128,11 +128,8 @@ fn a_server_that_is_not_there_is_a_reason_and_a_problem() -> anyhow::Result<()> 
         "failing",
         "rfc2136 cannot update its zone:",
     )?;
-    await_problem(
-        site,
-        "publish_fails",
-        Some("Changes of example.org are not published."),
-    )
+    let title = "Changes of example.org are not published.";
+    await_raised(site, "publish_fails", title).map(drop)
 }
 
 #[test]

@@ -14,11 +14,11 @@ use crate::cli::site::Site;
 use crate::docker::fake::FakeEngine;
 
 /// A server that publishes names of containers.
-pub(super) struct Publisher {
+pub(crate) struct Publisher {
     /// The server.
-    pub(super) site: Site,
+    pub(crate) site: Site,
     /// Its engine.
-    pub(super) engine: FakeEngine,
+    pub(crate) engine: FakeEngine,
 }
 
 /// The file of the key that may do all.
@@ -31,7 +31,7 @@ pub(super) fn key_file() -> String {
 impl Publisher {
     /// Starts one with these `publish` directives and containers that run already. The file
     /// `token` has the token of the mocks.
-    pub(super) fn with(
+    pub(crate) fn with(
         directives: &str,
         containers: impl IntoIterator<Item = FakeContainer>,
     ) -> anyhow::Result<Self> {
@@ -75,7 +75,7 @@ pub(super) fn corefile(engine: &FakeEngine, server: SocketAddr, lines: &str) -> 
 }
 
 /// A Corefile with the containers of an engine, and further directives.
-pub(super) fn block(engine: &FakeEngine, directives: &str) -> String {
+pub(crate) fn block(engine: &FakeEngine, directives: &str) -> String {
     format!(
         ".:@dns {{
     bind 127.0.0.1

@@ -62,14 +62,10 @@ pub struct Publishing {
     pub names: usize,
     /// How many of them are published.
     pub published: usize,
-    /// How many wait for somebody to confirm that they go.
-    pub held: usize,
-    /// How many somebody else creates again and again.
-    pub contested: usize,
 }
 
 /// What to do about names that are contested.
-pub(crate) const OWN_OWNER: &str = "Give each server that publishes there its own owner.";
+const OWN_OWNER: &str = "Give each server that publishes there its own owner.";
 
 // === impl Fate ===
 

@@ -21,6 +21,7 @@ mod history;
 pub mod mark;
 mod metrics;
 pub mod plan;
+mod problems;
 mod provider;
 mod publisher;
 mod report;
@@ -34,6 +35,8 @@ mod model;
 
 pub use failure::Failure;
 pub use metrics::Families;
+pub use problems::SOURCE_GRACE;
+pub use problems::names_not_gathered;
 pub use provider::Applied;
 pub use provider::Outcome;
 pub use provider::Provider;

@@ -29,7 +29,9 @@ use crate::mark::Adopted;
 use crate::mark::Places;
 use crate::mark::Seal;
 
+pub(crate) use goal::OTHER_TYPE;
 pub use goal::Target;
+pub(crate) use goal::UNPLACED;
 pub(crate) use goal::values;
 pub use networks::Network;
 pub use networks::Networks;

@@ -16,6 +16,7 @@ use std::time::SystemTime;
 use portolan_feed::Others;
 use portolan_feed::Wanted;
 use portolan_feed::Wish;
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -28,6 +29,7 @@ use crate::plan::Kept;
 use crate::plan::Settings;
 use crate::plan::add_pointers;
 use crate::plan::waiting;
+use crate::problems;
 use crate::provider::Provider;
 use crate::report::Report;
 use crate::report::Reports;
@@ -201,17 +203,22 @@ impl<P: Provider> Publisher<P> {
     async fn await_sources(&mut self, complete: impl Future<Output = ()>) {
         self.gauge();
         let mut complete = std::pin::pin!(complete);
-        while tokio::time::timeout(self.config.pace.interval, &mut complete)
-            .await
-            .is_err()
-        {
-            let publisher = &*self.config.name;
+        let soon = tokio::time::timeout(problems::SOURCE_GRACE, &mut complete);
+        if soon.await.is_ok() {
+            return;
+        }
+        let (reporter, publisher) = (Reporter::new(), &*self.config.name);
+        reporter.raise_with(problems::waits(publisher), |problem| {
             tracing::warn!(
                 plugin = "publish",
                 publisher,
+                problem = problem.kind.code,
+                hint = problem.remedy,
                 "nothing is published until all sources have been read"
             );
-        }
+        });
+        complete.await;
+        reporter.clear(problems::WAITS, publisher);
     }
 
     /// Its zones, and the search for them.
@@ -277,7 +284,7 @@ impl<P: Provider> Publisher<P> {
     fn fail(&self, zone: &mut ZoneState, failure: &Failure) {
         let (publisher, apex, now) = (&*self.config.name, &zone.apex, Instant::now());
         let (err, hint) = (failure.to_string(), failure.hint());
-        tracing::error!(plugin = "publish", publisher, zone = %apex, err, hint, "reconciliation failed");
+        tracing::error!(plugin = "publish", publisher, zone = %apex, err, problem = problems::FAILS.code, hint, "reconciliation failed");
         let mut wait = zone.schedule.failed(now, rand::random());
         if let Failure::Limited(pause) = failure {
             wait = wait.max(*pause);

@@ -7,13 +7,20 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 use std::time::SystemTime;
 
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 
 use crate::plan::State;
+use crate::problems;
 
 /// What publishers say of their zones. Clones are the same.
 #[derive(Clone, Debug, Default)]
-pub struct Reports(Arc<Mutex<BTreeMap<Place, Arc<Report>>>>);
+pub struct Reports {
+    by_place: Arc<Mutex<BTreeMap<Place, Arc<Report>>>>,
+    /// Shared by all publishers, because a name outside the zones of one is no problem if
+    /// another one has its zone.
+    reporter: Arc<Reporter>,
+}
 
 /// A publisher by name, and one of its zones.
 pub type Place = (Arc<str>, Name);
@@ -46,6 +53,8 @@ pub struct Entry {
     pub since: SystemTime,
     /// Who wants it.
     pub sources: Arc<Vec<String>>,
+    /// What to do, if the name is a problem.
+    pub(crate) remedy: Option<&'static str>,
 }
 
 // === impl Entries ===
@@ -78,21 +87,27 @@ impl Reports {
 
     /// What a publisher says from now on.
     pub(crate) fn put(&self, place: Place, report: Arc<Report>) {
-        self.lock().insert(place, report);
+        self.change(|all| drop(all.insert(place, report)));
     }
 
     /// A publisher says nothing of a zone any more.
     pub(crate) fn forget(&self, place: &Place) {
-        self.lock().remove(place);
+        self.change(|all| drop(all.remove(place)));
     }
 
     /// A publisher says nothing any more.
     pub(crate) fn remove(&self, publisher: &Arc<str>) {
-        self.lock().retain(|(name, _), _| name != publisher);
+        self.change(|all| all.retain(|(name, _), _| name != publisher));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut BTreeMap<Place, Arc<Report>>)) {
+        let mut all = self.lock();
+        change(&mut all);
+        problems::update(&self.reporter, &all);
     }
 
     /// The reports, locked. A panic elsewhere leaves them as good as they were.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Place, Arc<Report>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_tsig::Key;
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 
 use crate::failure::Failure;
 use crate::plan::Change;
+use crate::problems;
 use crate::provider::Applied;
 use crate::provider::Outcome;
 use crate::provider::Provider;
@@ -44,6 +46,8 @@ pub struct Rfc2136 {
     listed: BTreeMap<Name, Listed>,
     /// The zones that are not handed over, and when that was tried last.
     closed: BTreeMap<Name, Instant>,
+    /// Reports those zones.
+    reporter: Reporter,
 }
 
 /// What is known of the servers.
@@ -109,6 +113,7 @@ impl Rfc2136 {
             first: 0,
             listed: BTreeMap::new(),
             closed: BTreeMap::new(),
+            reporter: Reporter::new(),
         }
     }
 
@@ -168,19 +173,25 @@ impl Rfc2136 {
                         at: Instant::now(),
                     };
                     self.listed.insert(zone.clone(), listed);
-                    self.closed.remove(zone);
+                    if self.closed.remove(zone).is_some() {
+                        let subject = problems::plain(zone);
+                        self.reporter.clear(problems::NO_TRANSFER, &subject);
+                    }
                     return Ok(content);
                 }
                 Err(failure @ Failure::NoTransfer(..)) => {
-                    if self.closed.insert(zone.clone(), Instant::now()).is_none() {
+                    self.closed.insert(zone.clone(), Instant::now());
+                    let problem = problems::no_transfer(zone, &failure);
+                    self.reporter.raise_with(problem, |problem| {
                         tracing::warn!(
                             plugin = "publish",
                             %zone,
+                            problem = problem.kind.code,
                             hint = failure.hint(),
                             "{failure}: wanted names are looked up one by one, and those that \
                              nobody has wanted since the start are not found"
                         );
-                    }
+                    });
                     // Some servers end the connection with that.
                     self.begin(zone).await?;
                 }

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use portolan_config::ServerBlock;
 use portolan_feed::{Ground, Listener, Wanted, Wish};
+use portolan_problems::Reporter;
 use portolan_proto::{Name, Rtype};
+use portolan_publish::{SOURCE_GRACE, names_not_gathered};
 use portolan_table::{Row, Source as Origin};
 use portolan_target::Target;
 use tokio::sync::{Notify, watch};
@@ -32,9 +34,6 @@ pub(crate) struct Gatherer {
     /// Whether the names in Traefik's files point to `wan`.
     traefik_is_wan: bool,
 }
-
-/// How often it says that it waits for a source.
-const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Changes within this time are gathered together.
 const TOGETHER: Duration = Duration::from_millis(100);
@@ -95,21 +94,8 @@ impl Gatherer {
 
     /// Follows the sources, once all have said what they have.
     async fn run(mut self, stop: CancellationToken) {
-        for source in &mut self.complete {
-            while tokio::time::timeout(PATIENCE, source.wait_for(|is| *is))
-                .await
-                .is_err()
-            {
-                tracing::warn!(
-                    plugin = "publish",
-                    "'names all' waits for an engine, or a file that is missing, cannot be read \
-                     or has names without an address; it and 'publish_only' also wait for every \
-                     kind of Kubernetes"
-                );
-            }
-            if !*source.borrow() {
-                return;
-            }
+        if !self.await_sources().await {
+            return;
         }
         let changed = Arc::new(Notify::new());
         let listen = |it: &Answered| (it.feed.listen(Arc::clone(&changed)), Wanted::new());
@@ -136,6 +122,31 @@ impl Gatherer {
             }
             tokio::time::sleep(TOGETHER).await;
         }
+    }
+
+    /// Waits until all sources are complete. Returns `false` if one has ended before that.
+    async fn await_sources(&mut self) -> bool {
+        let (reporter, problem) = (Reporter::new(), names_not_gathered());
+        for source in &mut self.complete {
+            let soon = tokio::time::timeout(SOURCE_GRACE, source.wait_for(|is| *is));
+            if soon.await.is_err() {
+                reporter.raise_with(problem.clone(), |problem| {
+                    tracing::warn!(
+                        plugin = "publish",
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "'names all' waits for an engine, or a file that is missing, cannot be \
+                         read or has names without an address; it and 'publish_only' also wait \
+                         for every kind of Kubernetes"
+                    );
+                });
+            }
+            if source.wait_for(|is| *is).await.is_err() {
+                return false;
+            }
+        }
+        reporter.clear(problem.kind, &problem.subject);
+        true
     }
 
     /// The wishes of all layers, without those that a label or an earlier layer hides.

@@ -76,8 +76,6 @@ impl Publishers {
                 failure: failure(report),
                 names: report.names.all().len(),
                 published: count(State::Published),
-                held: count(State::Held),
-                contested: count(State::Contested),
             }
         });
         summaries.collect()

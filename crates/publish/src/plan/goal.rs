@@ -69,6 +69,16 @@ struct Merged {
     proxied: Option<bool>,
 }
 
+/// The reason for a name whose record type the configuration excludes.
+pub(crate) const OTHER_TYPE: &str = "'types' does not have its type";
+
+/// The reasons for a name that belongs to none of the publisher's zones.
+pub(crate) const UNPLACED: [&str; 2] = [NO_ZONE, FILTERED];
+
+const NO_ZONE: &str = "it is in none of the zones";
+
+const FILTERED: &str = "the provider's filter excludes it";
+
 // === impl Goals ===
 
 impl<'w> Goals<'w> {
@@ -84,15 +94,11 @@ impl<'w> Goals<'w> {
         let mut goals = Self::default();
         for wish in wishes {
             if !wish.name.is_within(zone.apex()) {
-                goals.keep(&wish.name, State::Outside, "it is in none of the zones");
+                goals.keep(&wish.name, State::Outside, NO_ZONE);
             } else if !settings.scope.has(&wish.name) {
                 goals.keep(&wish.name, State::Outside, "the configuration excludes it");
             } else if !zone.takes(&wish.name) {
-                goals.keep(
-                    &wish.name,
-                    State::Outside,
-                    "the provider's filter excludes it",
-                );
+                goals.keep(&wish.name, State::Outside, FILTERED);
             } else {
                 within.push(wish);
             }
@@ -125,7 +131,7 @@ impl<'w> Goals<'w> {
                 goals.keep(name, State::Waiting, "the public address is not known yet");
             } else if merged.data.is_empty() && merged.has_other_type {
                 goals.untouched.insert(name.clone());
-                goals.keep(name, State::Outside, "'types' does not have its type");
+                goals.keep(name, State::Outside, OTHER_TYPE);
             } else if merged.data.is_empty() && !merged.has_private {
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Waiting, "it has no usable address yet");

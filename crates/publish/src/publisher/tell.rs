@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use portolan_feed::Ground;
 use portolan_feed::Wanted;
 use portolan_feed::Wish;
 use portolan_proto::Name;
@@ -17,6 +18,8 @@ use crate::plan::Change;
 use crate::plan::Kept;
 use crate::plan::Plan;
 use crate::plan::State;
+use crate::problems;
+use crate::problems::Demand;
 use crate::provider::Provider;
 use crate::report::Entries;
 use crate::report::Entry;
@@ -72,6 +75,7 @@ impl<P: Provider> Publisher<P> {
         let mut entries = Vec::with_capacity(names.len());
         let sources = sources(&names, wanted);
         let mixed = mixed(wishes);
+        let demands = demands(wishes, &kept);
         for (name, sources) in names.into_iter().zip(sources) {
             let (state, why) = match kept.get(name) {
                 Some(kept) => (kept.state, kept.why.clone()),
@@ -79,23 +83,46 @@ impl<P: Provider> Publisher<P> {
             };
             let before = zone.report.names.get(name);
             let before = before.filter(|entry| entry.state == state);
+            let demand = demands.get(name).copied().unwrap_or(Demand::None);
+            let scope = &self.config.settings.scope;
+            let remedy = problems::remedy(name, (state, &why), demand, scope);
             if before.is_none() && state != State::Published {
-                let (publisher, state) = (&*self.config.name, state.to_string());
-                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, state, "name left alone: {why}");
+                self.log_left_alone(&zone.apex, name, (state, &why), remedy);
             }
+            let loses_alias = state == State::Published && mixed.contains(name);
             let entry = Entry {
                 state,
                 why,
                 since: before.map_or_else(clock, |entry| entry.since),
                 sources,
+                remedy: remedy.or_else(|| loses_alias.then_some(problems::MIXED_REMEDY)),
             };
             if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
                 let publisher = &*self.config.name;
-                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, "a name is wanted with addresses and as an alias: addresses come first");
+                let (problem, hint) = (problems::NOT_PUBLISHED.code, problems::MIXED_REMEDY);
+                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, problem, hint, "a name is wanted with addresses and as an alias: addresses come first");
             }
             entries.push((name.clone(), entry));
         }
         Entries(entries)
+    }
+
+    fn log_left_alone(
+        &self,
+        zone: &Name,
+        name: &Name,
+        (state, why): (State, &str),
+        remedy: Option<&str>,
+    ) {
+        let publisher = &*self.config.name;
+        let confirm = problems::confirm_remedy(publisher);
+        let problem = match state {
+            State::Held => Some((problems::HELD.code, &*confirm)),
+            State::Contested => Some((problems::CONTESTED.code, problems::CONTESTED_REMEDY)),
+            _ => remedy.map(|remedy| (problems::NOT_PUBLISHED.code, remedy)),
+        };
+        let ((problem, hint), state) = (problem.unzip(), state.to_string());
+        tracing::warn!(plugin = "publish", publisher, %zone, %name, state, problem, hint, "name left alone: {why}");
     }
 
     /// Brings the gauges up to date.
@@ -176,6 +203,18 @@ fn sources(names: &[&Name], wanted: &Wanted) -> Vec<Arc<Vec<String>>> {
         }
     }
     all
+}
+
+/// How each wanted name that is left alone is wanted.
+fn demands<'w>(wishes: &[&'w Wish], kept: &BTreeMap<Name, Kept>) -> BTreeMap<&'w Name, Demand> {
+    let mut demands = BTreeMap::new();
+    for wish in wishes.iter().filter(|wish| kept.contains_key(&wish.name)) {
+        let demand = demands.entry(&wish.name).or_insert(Demand::AllNames);
+        if wish.ground == Ground::Labelled {
+            *demand = Demand::Explicit;
+        }
+    }
+    demands
 }
 
 /// The names that are wanted both with addresses and as aliases.

@@ -1,0 +1,241 @@
+//! The problems of publishers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_problems::{Kind, MAX_PER_KIND, Problem, Reporter};
+use portolan_proto::Name;
+
+use crate::failure::Failure;
+use crate::plan::{OTHER_TYPE, Scope, State, UNPLACED};
+use crate::report::{Entry, Place, Report};
+
+pub(crate) const FAILS: Kind = Kind::warning("publish_fails");
+pub(crate) const HELD: Kind = Kind::warning("publish_held");
+pub(crate) const CONTESTED: Kind = Kind::warning("publish_contested");
+pub(crate) const WAITS: Kind = Kind::warning("publish_waits");
+pub(crate) const NOT_PUBLISHED: Kind = Kind::notice("name_not_published");
+pub(crate) const NO_TRANSFER: Kind = Kind::info("publish_no_transfer");
+
+/// How long sources may take to load before that is reported as a problem.
+pub const SOURCE_GRACE: Duration = Duration::from_secs(10);
+
+pub(crate) const CONTESTED_REMEDY: &str =
+    "Give each server that publishes in the zone its own 'owner'.";
+
+pub(crate) const MIXED_REMEDY: &str =
+    "Give the name either addresses or an alias as its target, the same in all sources.";
+
+const PLUGIN: &str = "publish";
+
+/// How a name is wanted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// No source wants it, so the publisher would delete it or leave it alone.
+    None,
+    /// It is one of all names of the server, some of which are never meant to be published.
+    AllNames,
+    /// A label or an annotation asks for it.
+    Explicit,
+}
+
+/// Returns the problem that the names of a server block cannot be gathered for its publishers.
+pub fn names_not_gathered() -> Problem {
+    let title = "The names of a server block cannot be collected for publishing.";
+    waiting(String::new(), title.to_owned())
+}
+
+pub(crate) fn waits(publisher: &str) -> Problem {
+    let title = format!("The publisher {publisher} is waiting for its sources.");
+    waiting(publisher.to_owned(), title)
+}
+
+pub(crate) fn no_transfer(zone: &Name, failure: &Failure) -> Problem {
+    let text = plain(zone);
+    let title = format!("The zone {text} cannot be transferred for publishing.");
+    Problem::new(NO_TRANSFER, text, title)
+        .with_plugin(PLUGIN)
+        .with_zone(zone)
+        .with_detail(format!(
+            "{} Names are published, but leftovers from before the start are not deleted. The \
+             transfer is retried every hour.",
+            sentence(&failure.to_string())
+        ))
+        .with_remedy(sentence(failure.hint()))
+}
+
+/// Returns what to do about a name that is left alone, or `None` if nothing needs to be done or
+/// the problem is one of the whole zone.
+pub(crate) fn remedy(
+    name: &Name,
+    (state, why): (State, &str),
+    demand: Demand,
+    scope: &Scope,
+) -> Option<&'static str> {
+    let is_unplaced = UNPLACED.contains(&why);
+    Some(match state {
+        State::Published | State::Held | State::Contested => return None,
+        State::Refused | State::Unstable => {
+            "Look for the cause at the provider. The name is retried every hour, and after a \
+             restart."
+        }
+        _ if demand == Demand::None || !scope.has(name) || why == OTHER_TYPE => return None,
+        _ if demand == Demand::AllNames && (is_unplaced || state == State::Private) => return None,
+        State::Outside if is_unplaced => {
+            "Correct the name, add its zone to 'zone' or to the provider's filter, or leave it \
+             out with 'exclude'."
+        }
+        State::Outside => "Choose another name, or leave it out with 'exclude'.",
+        State::Private => {
+            "Set 'target' to a public address, allow its address with 'networks', or leave it \
+             out with 'exclude'."
+        }
+        State::Waiting => {
+            "Give its source an address. For a container, set HOSTIP; for the public address, \
+             run portolan wan."
+        }
+        State::Manual => "Delete the existing record at the provider, or choose another name.",
+        State::Foreign => "Take the name over with 'adopt', or choose another name.",
+        State::Conflict => {
+            "Delete the conflicting record at the provider, use addresses instead of an alias, \
+             or choose another name."
+        }
+    })
+}
+
+/// Makes the problems of `reporter` those that the reports of all publishers show.
+///
+/// The publishers write the log lines, because they log every failed attempt and every name.
+pub(crate) fn update(reporter: &Reporter, reports: &BTreeMap<Place, Arc<Report>>) {
+    let zones = |problem: fn(&Place, &Report) -> Option<Problem>| {
+        let all = reports.iter();
+        all.filter_map(move |(place, report)| problem(place, report))
+    };
+    reporter.replace_with(FAILS, zones(fails), |_| {});
+    reporter.replace_with(HELD, zones(held), |_| {});
+    reporter.replace_with(CONTESTED, zones(contested), |_| {});
+    let names = reports.iter().flat_map(|((publisher, _), report)| {
+        let entries = report.names.all().iter();
+        entries.filter_map(move |(name, entry)| {
+            let remedy = entry.remedy?;
+            let is_elsewhere = entry.state == State::Outside && has_other(reports, publisher, name);
+            (!is_elsewhere).then(|| not_published(publisher, name, entry, remedy))
+        })
+    });
+    reporter.replace_with(NOT_PUBLISHED, names.take(MAX_PER_KIND), |_| {});
+}
+
+pub(crate) fn confirm_remedy(publisher: &str) -> String {
+    format!("Check the list with portolan publish, then run portolan publish confirm {publisher}.")
+}
+
+/// Returns whether another publisher is responsible for a name.
+fn has_other(reports: &BTreeMap<Place, Arc<Report>>, publisher: &str, name: &Name) -> bool {
+    reports.iter().any(|((other, zone), report)| {
+        let entry = report.names.get(name);
+        **other != *publisher
+            && name.is_within(zone)
+            && entry.is_none_or(|entry| entry.state != State::Outside)
+    })
+}
+
+fn fails(place: &Place, report: &Report) -> Option<Problem> {
+    let (error, hint) = report.failure.as_ref()?;
+    let (publisher, zone) = (&place.0, zone_text(&place.1));
+    let title = match report.elsewhere {
+        None => format!("Changes of {zone} are not published."),
+        Some(_) => format!("This server cannot take over publishing in {zone}."),
+    };
+    let remedy = match *hint {
+        "" => "Check the provider's log or status page. The attempt is repeated.".to_owned(),
+        hint => sentence(hint),
+    };
+    let problem = in_zone(FAILS, place, title).with_remedy(remedy);
+    Some(problem.with_detail(format!("The publisher {publisher} fails: {error}.")))
+}
+
+fn held(place: &Place, report: &Report) -> Option<Problem> {
+    let names = count(report, State::Held)?;
+    let title = format!("Deletions in {} need a confirmation.", zone_text(&place.1));
+    let problem = in_zone(HELD, place, title).with_remedy(confirm_remedy(&place.0));
+    Some(problem.with_detail(format!(
+        "{names} names would be deleted at once, which is more than 'max_delete' allows."
+    )))
+}
+
+fn contested(place: &Place, report: &Report) -> Option<Problem> {
+    count(report, State::Contested)?;
+    let (publisher, zone) = (&place.0, zone_text(&place.1));
+    let title = format!("Another program publishes in {zone} with the same owner.");
+    let problem = in_zone(CONTESTED, place, title).with_remedy(CONTESTED_REMEDY);
+    Some(problem.with_detail(format!(
+        "Names come back each time that {publisher} deletes them."
+    )))
+}
+
+fn not_published(publisher: &str, name: &Name, entry: &Entry, remedy: &str) -> Problem {
+    let (text, why) = (plain(name), &entry.why);
+    let (title, detail) = match entry.state {
+        State::Published => (
+            format!("The alias for {text} is not published."),
+            "Another source gives the name addresses, which take precedence.".to_owned(),
+        ),
+        _ => (
+            match entry.sources.is_empty() {
+                true => format!("{text} cannot be deleted at the provider."),
+                false => format!("{text} is not published."),
+            },
+            format!("The publisher {publisher} skips it: {why}."),
+        ),
+    };
+    let source = entry.sources.first();
+    let source = source.map(|source| format!(" The name comes from {source}."));
+    Problem::new(NOT_PUBLISHED, format!("{text} ({publisher})"), title)
+        .with_plugin(PLUGIN)
+        .with_zone(name)
+        .with_detail(detail + &source.unwrap_or_default())
+        .with_remedy(remedy)
+}
+
+fn waiting(subject: String, title: String) -> Problem {
+    Problem::new(WAITS, subject, title)
+        .with_plugin(PLUGIN)
+        .with_detail("Nothing is published or deleted until every source has been read in full.")
+        .with_remedy(
+            "Fix the source that is not loaded: an engine, a Kubernetes kind that cannot be \
+             listed, or a file that is missing, is unreadable or has names without an address.",
+        )
+}
+
+fn in_zone(kind: Kind, (publisher, zone): &Place, title: String) -> Problem {
+    let subject = format!("{} ({publisher})", zone_text(zone));
+    let problem = Problem::new(kind, subject, title).with_plugin(PLUGIN);
+    match zone.is_root() {
+        true => problem,
+        false => problem.with_zone(zone),
+    }
+}
+
+fn count(report: &Report, state: State) -> Option<usize> {
+    let entries = report.names.values();
+    Some(entries.filter(|entry| entry.state == state).count()).filter(|count| *count > 0)
+}
+
+/// The root stands for the zones that the provider has not named yet.
+fn zone_text(zone: &Name) -> String {
+    match zone.is_root() {
+        true => "all zones".to_owned(),
+        false => plain(zone),
+    }
+}
+
+pub(crate) fn plain(name: &Name) -> String {
+    name.to_string().trim_end_matches('.').to_owned()
+}
+
+fn sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).chain(['.']).collect()
+}
