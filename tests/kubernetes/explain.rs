@@ -79,7 +79,7 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
     )?;
     server.tells(
         "status",
-        &["DNSEndpoint prod/f-a has a mistake", "300\\u{1b}"],
+        &["Part of DNSEndpoint prod/f-a is ignored", "300\\u{1b}"],
     )?;
     ensure!(server.site.count("object left out") == 1);
     Ok(())

@@ -31,7 +31,7 @@ fn timing_no_name_is_missing_or_wrong_while_the_api_is_away() -> anyhow::Result<
         }
     }
     api.compact();
-    server.tells("status", &["Kubernetes (test) is away"])?;
+    server.tells("status", &["Kubernetes (test) cannot be queried"])?;
     let (began, mut asked) = (clock(), 0);
     let mut ask = |is_back: bool| {
         asked += 1;

@@ -105,7 +105,8 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     })?;
     server.becomes("web.prod", A2)?;
     server.becomes("i7", "NXDOMAIN")?;
-    server.tells("status", &["All is well"])?;
+    // Only the notices about the kinds that were never installed are left.
+    server.tells("status", &["The server is running", "is not installed"])?;
     println!("{}", server.site.output());
     Ok(())
 }

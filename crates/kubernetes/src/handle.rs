@@ -143,19 +143,6 @@ impl Handle {
         self.inventory().entries().iter().filter_map(told).collect()
     }
 
-    /// The objects with a bad name or target, and the first mistake of each.
-    pub fn mistakes(&self) -> Vec<(String, String)> {
-        let told = |entry: &Entry| {
-            let mistake = entry
-                .outcome
-                .omissions
-                .iter()
-                .find(|it| it.reason.is_mistake())?;
-            Some((entry.key().to_string(), mistake.why.to_string()))
-        };
-        self.inventory().entries().iter().filter_map(told).collect()
-    }
-
     /// An object as a source of the table.
     pub(crate) fn source(&self, entry: &Entry) -> Source {
         Source::Kubernetes {

@@ -22,6 +22,7 @@ mod kubeconfig;
 mod metrics;
 mod object;
 mod outcome;
+mod problems;
 mod reading;
 mod records;
 mod retry;

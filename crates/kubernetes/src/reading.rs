@@ -214,7 +214,7 @@ impl Reading<'_> {
         self.note(Omission::new(
             reason,
             format!("{text:?} {fault}"),
-            "Mend the object.",
+            "Correct that value in the object.",
         ));
     }
 

@@ -1,21 +1,24 @@
 //! The task of one directive: from what its watchers know to the table and the publishers.
 
+mod report;
+
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use portolan_feed::Wishes;
+use portolan_problems::Reporter;
 use portolan_table::{Batch, Change, LayerId};
 use portolan_target::Public;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info, warn};
+use tracing::info;
 
 use crate::client::{Client, Watch};
 use crate::config::{Config, PLUGIN};
 use crate::handle::{Handle, Trouble};
-use crate::inventory::{Entry, Figures};
+use crate::inventory::Figures;
 use crate::kind::Kind;
 use crate::object::Objects;
 use crate::watcher::State;
@@ -46,6 +49,8 @@ struct Task {
     figures: [Figures; Kind::COUNT],
     /// Whether the log says that its names are known.
     has_settled: bool,
+    /// Holds its problems.
+    reporter: Reporter,
 }
 
 /// How far the first lists have come.
@@ -96,6 +101,7 @@ pub fn follow(
         watches: Vec::new(),
         figures: [Figures::default(); Kind::COUNT],
         has_settled: false,
+        reporter: Reporter::new(),
     };
     task.watch();
     tasks.spawn(async move {
@@ -116,6 +122,7 @@ impl Task {
             changed.mark_unchanged();
             let address = *public.borrow_and_update();
             let progress = self.update(address, now);
+            self.report_kinds();
             if progress > Progress::Waiting || self.has_settled || now >= began + QUERIES_WAIT {
                 self.send().await;
                 self.announce(progress, now - began);
@@ -213,7 +220,7 @@ impl Task {
         let (handle, outlet, mut changes) = (&self.handle, &self.outlet, Vec::new());
         let (config, mut wished) = (handle.config(), Vec::new());
         let records = handle.inventory().tell(&mut |entry, has_grace| {
-            log(entry, config);
+            report::report_object(&self.reporter, handle, entry);
             let source = handle.source(entry);
             if outlet.wishes.is_some() {
                 wished.push((source.clone(), entry.wishes(config, has_grace)));
@@ -226,6 +233,7 @@ impl Task {
                 });
             }
         });
+        self.clear_lost_addresses();
         if let Some(all) = outlet.wishes.as_ref().filter(|_| !wished.is_empty()) {
             // All at once: a name that moves to another object is never missing.
             let mut wanted = all.listen().borrow().clone();
@@ -290,29 +298,4 @@ impl Task {
             .recount(cluster, kinds, &self.figures, figures);
         self.figures = *figures;
     }
-}
-
-/// Logs what is left out of an object that has changed. A mistake is a warning once.
-fn log(entry: &mut Entry, config: &Config) {
-    if std::mem::take(&mut entry.has_lost) {
-        #[expect(clippy::disallowed_methods, reason = "this is a shell")]
-        let until = humantime::format_rfc3339_seconds(SystemTime::now() + config.address_hold);
-        warn!(plugin = PLUGIN, object = %entry.key(), %until, "lost its addresses, keeping the last ones");
-    }
-    let mut has_mistake = false;
-    for omission in &entry.outcome.omissions {
-        let (object, reason, cause, hint) = (
-            entry.key(),
-            omission.reason.label(),
-            &*omission.why,
-            omission.remedy,
-        );
-        if omission.reason.is_mistake() && !entry.is_reported {
-            warn!(plugin = PLUGIN, %object, reason, cause, "part of an object left out");
-        } else {
-            debug!(plugin = PLUGIN, %object, reason, cause, hint, "part of an object left out");
-        }
-        has_mistake |= omission.reason.is_mistake();
-    }
-    entry.is_reported = has_mistake;
 }

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_problems::Reporter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
@@ -14,6 +15,7 @@ use crate::config::PLUGIN;
 use crate::json;
 use crate::kind::Kind;
 use crate::object::{MAX_OBJECTS, Object, Objects};
+use crate::problems;
 use crate::retry::{Failure, Retry, SHORTEST_WATCH};
 
 pub(crate) use self::state::{Shared, State};
@@ -43,8 +45,8 @@ pub(crate) struct Watcher {
     listing: watch::Sender<Listing>,
     /// Whether a watch has ever begun.
     was_allowed: bool,
-    /// Whether the log says that there are too many objects.
-    is_full: bool,
+    /// Reports that there are too many objects.
+    reporter: Reporter,
 }
 
 /// A kind that is not installed for so long has no objects any more.
@@ -75,7 +77,7 @@ impl Watcher {
             is_required,
             listing,
             was_allowed: false,
-            is_full: false,
+            reporter: Reporter::new(),
         };
         shared.count(kind, &State::Absent, &State::Starting);
         shared.api.tasks.spawn(async move {
@@ -124,7 +126,7 @@ impl Watcher {
     }
 
     /// Lists the first version that is served. Gives its path and the resource version.
-    async fn list(&mut self, reason: &str) -> Result<(String, String), Failure> {
+    async fn list(&self, reason: &str) -> Result<(String, String), Failure> {
         let (kind, known) = (self.kind, self.listing.borrow().objects.clone());
         for version in kind.versions() {
             let path = kind.path(version, &self.namespace);
@@ -142,6 +144,8 @@ impl Watcher {
             }
             if list.is_cut {
                 self.overflow();
+            } else {
+                self.reporter.replace(problems::TOO_MANY, []);
             }
             self.shared.add(&self.shared.families.lists, kind, reason);
             self.shared.families.synced(self.shared.cluster());
@@ -183,7 +187,7 @@ impl Watcher {
     }
 
     /// Takes one event.
-    fn apply(&mut self, line: &[u8], revision: &mut String) -> Result<(), Failure> {
+    fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), Failure> {
         let event = json::read(line, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
         let (action, json) = (event["type"].as_str().unwrap_or_default(), &event["object"]);
         if !["ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR"].contains(&action) {
@@ -246,7 +250,12 @@ impl Watcher {
             }
             Failure::Status(403, _) => match (self.enter(State::Forbidden), self.kind.rule()) {
                 (true, rule) if self.is_required => {
-                    warn!(plugin = PLUGIN, kind, rule, "may not list a kind");
+                    let problem = problems::forbidden(self.shared.cluster(), self.kind);
+                    let (problem, hint) = (problem.kind.code, problem.remedy);
+                    warn!(
+                        plugin = PLUGIN,
+                        kind, rule, problem, hint, "may not list a kind"
+                    );
                 }
                 (true, rule) => info!(plugin = PLUGIN, kind, rule, "may not list a kind"),
                 (false, _) => {}
@@ -270,16 +279,19 @@ impl Watcher {
     }
 
     /// Notes that an object has found no room.
-    fn overflow(&mut self) {
+    fn overflow(&self) {
         self.shared
             .add(&self.shared.families.errors, self.kind, "too_many");
-        if !std::mem::replace(&mut self.is_full, true) {
+        let problem = problems::too_many(self.shared.cluster(), self.kind);
+        self.reporter.raise_with(problem, |problem| {
             warn!(
                 plugin = PLUGIN,
                 kind = self.kind.name(),
                 limit = MAX_OBJECTS,
+                problem = problem.kind.code,
+                hint = problem.remedy,
                 "too many objects of a kind"
             );
-        }
+        });
     }
 }

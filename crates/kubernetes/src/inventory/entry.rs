@@ -33,6 +33,8 @@ pub(crate) struct Entry {
     pub(super) is_untold: bool,
     /// Whether it has lost its addresses, and the log does not say so yet.
     pub(crate) has_lost: bool,
+    /// Whether a loss of its addresses was ever reported.
+    pub(crate) was_lost: bool,
     /// Whether the log has its mistake.
     pub(crate) is_reported: bool,
 }
@@ -52,6 +54,7 @@ impl Entry {
             is_unread: true,
             is_untold: false,
             has_lost: false,
+            was_lost: false,
             is_reported: false,
         }
     }
@@ -59,6 +62,13 @@ impl Entry {
     /// Which object it is.
     pub(crate) fn key(&self) -> &Key {
         &self.listed.key
+    }
+
+    /// Returns whether the object exists, has lost its addresses and has no new ones.
+    pub(crate) fn lacks_address(&self) -> bool {
+        let is_needed = self.held.is_some() || self.has(Reason::NoAddress);
+        let is_gateway = self.key().kind == Kind::Gateway && self.object.is_some();
+        self.was_lost && self.listed.status.is_empty() && (is_needed || is_gateway)
     }
 
     /// Whether it has this very version of the object.

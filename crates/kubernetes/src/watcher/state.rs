@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use portolan_problems::Reporter;
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -10,6 +11,7 @@ use crate::api::Api;
 use crate::config::PLUGIN;
 use crate::kind::Kind;
 use crate::metrics::Families;
+use crate::problems;
 
 /// How a watcher stands.
 #[derive(Default, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub(crate) struct Shared {
     pub(crate) changed: watch::Sender<()>,
     /// How many are away, and whether the log said last that the server is reached.
     reach: Mutex<(i32, Option<bool>)>,
+    /// Reports that requests fail.
+    reporter: Reporter,
 }
 
 // === impl Shared ===
@@ -49,6 +53,7 @@ impl Shared {
             families,
             changed: watch::Sender::new(()),
             reach: Mutex::default(),
+            reporter: Reporter::new(),
         }
     }
 
@@ -76,18 +81,29 @@ impl Shared {
         );
         let (away, told) = &mut *self.reach.lock().unwrap_or_else(PoisonError::into_inner);
         *away += more(|it| matches!(it, State::Away(..)));
+        if *away == 0 {
+            self.reporter.clear(problems::AWAY, cluster);
+        }
         match now {
-            State::Away(error, hint) => match told.replace(false) {
-                None => warn!(
-                    plugin = PLUGIN,
-                    cluster, error, hint, "cannot reach the Kubernetes API, trying on"
-                ),
-                Some(true) => warn!(
-                    plugin = PLUGIN,
-                    cluster, error, hint, "lost the Kubernetes API, keeping what is known"
-                ),
-                Some(false) => {}
-            },
+            State::Away(error, hint) => {
+                let (before, problem) = (told.replace(false), problems::AWAY.code);
+                let away = problems::away(cluster, error, hint);
+                self.reporter.raise_with(away, |_| match before {
+                    None => warn!(
+                        plugin = PLUGIN,
+                        cluster, error, problem, hint, "cannot reach the Kubernetes API, trying on"
+                    ),
+                    Some(true) => warn!(
+                        plugin = PLUGIN,
+                        cluster,
+                        error,
+                        problem,
+                        hint,
+                        "lost the Kubernetes API, keeping what is known"
+                    ),
+                    Some(false) => {}
+                });
+            }
             State::Starting => {}
             _ if *away > 0 || *told == Some(true) => {}
             _ if self.families.is_watched(cluster) => {

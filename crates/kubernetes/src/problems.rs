@@ -1,0 +1,78 @@
+//! The problems of Kubernetes sources.
+
+use portolan_problems::{Kind, Problem};
+
+use crate::config::PLUGIN;
+use crate::kind::Kind as Resource;
+use crate::object::{Key, MAX_OBJECTS};
+use crate::outcome::Omission;
+
+pub(crate) const AWAY: Kind = Kind::critical("kubernetes_away");
+pub(crate) const FORBIDDEN: Kind = Kind::critical("kubernetes_forbidden");
+pub(crate) const TOO_MANY: Kind = Kind::warning("kubernetes_too_many_objects");
+pub(crate) const KIND_MISSING: Kind = Kind::notice("kubernetes_kind_missing");
+pub(crate) const ADDRESS_LOST: Kind = Kind::notice("kubernetes_address_lost");
+pub(crate) const BAD_OBJECTS: Kind = Kind::notice("bad_objects");
+
+pub(crate) fn away(cluster: &str, error: &str, hint: &str) -> Problem {
+    let title = format!("Kubernetes ({cluster}) cannot be queried.");
+    let mut letters = hint.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    problem(AWAY, cluster.to_owned(), title)
+        .with_detail(format!(
+            "Requests fail: {error}. Only objects that were listed before have names."
+        ))
+        .with_remedy(first.chain(letters).chain(['.']).collect::<String>())
+}
+
+pub(crate) fn forbidden(cluster: &str, resource: Resource) -> Problem {
+    let name = resource.name();
+    let title = format!("Kubernetes ({cluster}) forbids listing {name}.");
+    problem(FORBIDDEN, format!("{name} ({cluster})"), title)
+        .with_detail("Only objects that were listed before have names.")
+        .with_remedy(format!("Add to the ClusterRole: {}", resource.rule()))
+}
+
+pub(crate) fn too_many(cluster: &str, resource: Resource) -> Problem {
+    let name = resource.name();
+    let title = format!("Kubernetes ({cluster}) has too many objects of the kind {name}.");
+    problem(TOO_MANY, format!("{name} ({cluster})"), title)
+        .with_detail(format!("Only {MAX_OBJECTS} of them are read."))
+        .with_remedy(
+            "Limit the objects with 'namespaces' or 'resources', or delete some and restart the \
+             server.",
+        )
+}
+
+pub(crate) fn kind_missing(cluster: &str, resource: Resource) -> Problem {
+    let name = resource.name();
+    let title = format!("The kind {name} is not installed in Kubernetes ({cluster}).");
+    problem(KIND_MISSING, format!("{name} ({cluster})"), title)
+        .with_detail("It is listed in 'resources', and is looked for every 30 seconds.")
+        .with_remedy(format!(
+            "Install its CustomResourceDefinition, or remove {name} from 'resources'."
+        ))
+}
+
+pub(crate) fn address_lost(cluster: &str, object: &Key, until: &str) -> Problem {
+    let title = format!("{object} has lost its addresses.");
+    problem(ADDRESS_LOST, subject(cluster, object), title)
+        .with_detail(format!("The last ones are served until {until}."))
+        .with_remedy("Check the load balancer or the controller that writes the object's status.")
+}
+
+pub(crate) fn bad_object(cluster: &str, object: &Key, mistake: &Omission) -> Problem {
+    let title = format!("Part of {object} is ignored.");
+    problem(BAD_OBJECTS, subject(cluster, object), title)
+        .with_detail(format!("In {object}, {}.", mistake.why))
+        .with_remedy(mistake.remedy)
+}
+
+/// Returns the subject of the problems of an object.
+pub(crate) fn subject(cluster: &str, object: &Key) -> String {
+    format!("{object} ({cluster})")
+}
+
+fn problem(kind: Kind, subject: String, title: String) -> Problem {
+    Problem::new(kind, subject, title).with_plugin(PLUGIN)
+}

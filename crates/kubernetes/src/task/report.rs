@@ -1,0 +1,85 @@
+//! Raises and clears the problems of one directive.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use portolan_problems::Reporter;
+use tracing::{debug, warn};
+
+use super::Task;
+use crate::config::PLUGIN;
+use crate::handle::{Handle, Trouble};
+use crate::inventory::Entry;
+use crate::problems;
+use crate::watcher::State;
+
+// === impl Task ===
+
+impl Task {
+    /// Reports the kinds that this directive needs and cannot list.
+    ///
+    /// The watchers write the log lines, because several directives share them.
+    pub(super) fn report_kinds(&self) {
+        let cluster = self.handle.cluster();
+        let troubles = self.handle.troubles().into_iter();
+        let forbidden = troubles.filter_map(|trouble| match trouble {
+            Trouble::Forbidden(kind) => Some(problems::forbidden(cluster, kind)),
+            Trouble::Away(..) => None,
+        });
+        self.reporter
+            .replace_with(problems::FORBIDDEN, forbidden, |_| {});
+        let listed = self.handle.config().resources.as_deref();
+        let missing = self.watches.iter().filter(|watch| {
+            listed.is_some_and(|kinds| kinds.contains(&watch.kind))
+                && watch.listing.borrow().state == State::Absent
+        });
+        let missing = missing.map(|watch| problems::kind_missing(cluster, watch.kind));
+        self.reporter
+            .replace_with(problems::KIND_MISSING, missing, |_| {});
+    }
+
+    /// Clears the problems of objects that have an address again, or are deleted.
+    pub(super) fn clear_lost_addresses(&self) {
+        let inventory = self.handle.inventory();
+        let lacking = inventory.entries().iter().filter(|it| it.lacks_address());
+        let subjects = lacking.map(|entry| problems::subject(self.handle.cluster(), entry.key()));
+        let subjects: BTreeSet<String> = subjects.collect();
+        self.reporter
+            .retain(problems::ADDRESS_LOST, |subject| subjects.contains(subject));
+    }
+}
+
+/// Reports what is left out of an object that has changed.
+pub(super) fn report_object(reporter: &Reporter, handle: &Handle, entry: &mut Entry) {
+    if std::mem::take(&mut entry.has_lost) {
+        entry.was_lost = true;
+        #[expect(clippy::disallowed_methods, reason = "this is a shell")]
+        let until = SystemTime::now() + handle.config().address_hold;
+        let until = humantime::format_rfc3339_seconds(until).to_string();
+        let problem = problems::address_lost(handle.cluster(), entry.key(), &until);
+        reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(plugin = PLUGIN, object = %entry.key(), %until, problem, hint, "lost its addresses, keeping the last ones");
+        });
+    }
+    let (object, omissions) = (entry.key(), &entry.outcome.omissions);
+    let mistake = omissions.iter().find(|it| it.reason.is_mistake());
+    let mut is_new = false;
+    if let Some(mistake) = mistake {
+        let problem = problems::bad_object(handle.cluster(), object, mistake);
+        reporter.raise_with(problem, |_| is_new = !entry.is_reported);
+    } else if entry.is_reported {
+        let subject = problems::subject(handle.cluster(), object);
+        reporter.clear(problems::BAD_OBJECTS, &subject);
+    }
+    for omission in omissions {
+        let (reason, cause, hint) = (omission.reason.label(), &*omission.why, omission.remedy);
+        if is_new && omission.reason.is_mistake() {
+            let problem = problems::BAD_OBJECTS.code;
+            warn!(plugin = PLUGIN, %object, reason, cause, problem, hint, "part of an object left out");
+        } else {
+            debug!(plugin = PLUGIN, %object, reason, cause, hint, "part of an object left out");
+        }
+    }
+    entry.is_reported = mistake.is_some();
+}
