@@ -54,6 +54,14 @@ fn p12_p13_one_member_of_three_decides_nothing() -> anyhow::Result<()> {
     await_votes(0, "2/3")?;
     cut(0, "82:85")?;
     cluster.node(0).await_line(&["this member abstains"])?;
+    let await_abstention = |expected: bool| {
+        eventually(|| {
+            let (_, status) = cluster.node(0).get("/api/v1/status")?;
+            ensure!(status.contains("\"pool_abstains\"") == expected, "{status}");
+            Ok(())
+        })
+    };
+    await_abstention(true)?;
     await_votes(1, "2/2")?;
     await_everywhere(&cluster, "p81.test", &[address])?;
     for node in cluster.nodes() {
@@ -65,6 +73,7 @@ fn p12_p13_one_member_of_three_decides_nothing() -> anyhow::Result<()> {
     }
 
     far.run(&["iptables", "-F"], "")?;
+    await_abstention(false)?;
     cut(0, "81")?;
     cut(1, "81")?;
     await_everywhere(&cluster, "p81.test", &[])?;

@@ -147,7 +147,11 @@ fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
             &["public address, which is not known"],
         )?;
     }
-    await_told(&site, "status", &["The public address cannot be found."])?;
+    await_told(
+        &site,
+        "status",
+        &["The public IPv4 address cannot be found."],
+    )?;
     ensure!(json(&site, "/raw")?["wan_ip_state"] == json!({ "usable": false, "IP": {} }));
     ensure!(site.count("no quorum for the public address") == 1);
     Ok(())

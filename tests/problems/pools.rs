@@ -1,1 +1,66 @@
-//! Problems of pools.
+//! Problems of pools and of the public address.
+
+use portolan_testkit::process::{Signal, free_port};
+
+use super::{await_cleared, await_raised};
+use crate::cli::site::Site;
+use crate::pools::service::Service;
+
+#[test]
+fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> anyhow::Result<()> {
+    let port = free_port();
+    let pool = |ttl: u32| {
+        corefile(&format!(
+            "pool www.example.org {{; target 127.0.0.2 127.0.0.3; check tcp {port}; \
+             interval 500ms; timeout 450ms; fall 1; ttl {ttl}; }}"
+        ))
+    };
+    let site = Site::start(&pool(30))?;
+    await_raised(&site, "all_down", "127.0.0.3 is down")?;
+
+    site.rewrite(&pool(40))?;
+    site.process.signal(Signal::SIGUSR1)?;
+    site.await_count("Reloading complete", 1)?;
+    await_raised(&site, "all_down", "www.example.org")?;
+
+    let _first = Service::start("127.0.0.2", port)?;
+    await_cleared(&site, "all_down")?;
+    await_raised(&site, "target_down", "127.0.0.3")?;
+    let _second = Service::start("127.0.0.3", port)?;
+    await_cleared(&site, "target_down")
+}
+
+#[test]
+fn a_pool_that_is_removed_takes_its_problems_along() -> anyhow::Result<()> {
+    let site = Site::start(&corefile("pool home.example.org {; target wan; }"))?;
+    await_raised(&site, "no_public_address", "Add wan-address")?;
+    site.rewrite(&corefile("whoami"))?;
+    site.process.signal(Signal::SIGUSR1)?;
+    await_cleared(&site, "no_public_address")
+}
+
+#[test]
+fn a_public_address_without_a_quorum_has_a_remedy_for_each_cause() -> anyhow::Result<()> {
+    let one = Service::start("127.0.0.1", 0)?;
+    let other = Service::start("127.0.0.1", 0)?;
+    one.respond("503 Unavailable", "");
+    let site = Site::start(&corefile(&format!(
+        "pool home.example.org {{; target wan; }}; \
+         wan-address {{; http {} {}; interval 1s; allow_private; }}",
+        one.url()?,
+        other.url()?
+    )))?;
+    await_raised(&site, "no_public_address", "Check the Internet connection")?;
+    one.respond("200 OK", "0.0.0.0");
+    await_raised(&site, "no_public_address", "is not usable")?;
+    one.respond("200 OK", "192.0.2.1");
+    other.respond("200 OK", "192.0.2.2");
+    await_raised(&site, "no_public_address", "different addresses")?;
+    other.respond("200 OK", "192.0.2.1");
+    await_cleared(&site, "no_public_address")
+}
+
+fn corefile(directives: &str) -> String {
+    format!("example.org:@dns {{; bind 127.0.0.1; health 127.0.0.1:@health; {directives}; }}")
+        .replace(';', "\n")
+}

@@ -15,6 +15,7 @@ mod answer;
 mod group;
 mod metrics;
 mod pools;
+mod problems;
 mod running;
 mod status;
 

@@ -5,12 +5,14 @@ use std::sync::{Arc, Mutex};
 
 use portolan_check::Prober;
 use portolan_feed::Wishes;
+use portolan_problems::Reporter;
 use portolan_table::{Batch, Change, LayerId, Source};
 use portolan_target::{Ballot, Count, Pool, Public};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::group::Group;
+use crate::problems;
 use crate::running::Running;
 use crate::status::PoolStatus;
 
@@ -25,6 +27,8 @@ pub struct Pools {
     count: watch::Sender<Count>,
     /// Those that are served. Changes as well whenever their votes may have.
     served: watch::Sender<Vec<Arc<Group>>>,
+    /// Reports that this member abstains.
+    reporter: Arc<Reporter>,
 }
 
 /// Where the addresses of pools go.
@@ -49,6 +53,7 @@ impl Pools {
             public,
             count: watch::Sender::default(),
             served: watch::Sender::default(),
+            reporter: Arc::default(),
         }
     }
 
@@ -79,8 +84,10 @@ impl Pools {
     /// Keeps the rows of a group up to date, until the table is gone.
     pub async fn run(mut self, group: Arc<Group>, mut outlet: Outlet) {
         let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
+        // The problems end with this task, however long the group is still referenced.
+        let reporter = Reporter::new();
         loop {
-            let changes = self.update(&group, &outlet);
+            let changes = self.update(&group, &outlet, &reporter);
             self.served.send_modify(|_| ());
             let batch = Batch {
                 changes,
@@ -140,22 +147,29 @@ impl Pools {
     pub fn hear(&self, count: Count) {
         let abstains = count.abstains;
         match (self.count.send_replace(count).abstains, abstains) {
-            (false, true) => tracing::warn!(
-                plugin = "pool",
-                "this member abstains: it sees most targets down that others see up"
-            ),
-            (true, false) => tracing::info!(plugin = "pool", "this member votes again"),
+            (false, true) => self.reporter.raise_with(problems::abstains(), |problem| {
+                tracing::warn!(
+                    plugin = "pool",
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "this member abstains: it sees most targets down that others see up"
+                );
+            }),
+            (true, false) => {
+                self.reporter.clear(problems::ABSTAINS, "");
+                tracing::info!(plugin = "pool", "this member votes again");
+            }
             _ => {}
         }
     }
 
     /// Looks at each pool of a group, and gives the rows that have changed.
-    fn update(&self, group: &Group, outlet: &Outlet) -> Vec<Change> {
+    fn update(&self, group: &Group, outlet: &Outlet, reporter: &Reporter) -> Vec<Change> {
         let public = *self.public.borrow();
         let (count, now) = (self.count.borrow(), Instant::now());
         let mut changes = Vec::new();
         for running in group.lock().iter_mut() {
-            if running.update(&self.prober, &public, &count, now) {
+            if running.update(&self.prober, &public, &count, reporter, now) {
                 let source = Source::Pool(Arc::clone(&running.name));
                 if let Some(wishes) = &outlet.wishes {
                     wishes.note(&source, running.wishes(&public));

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use portolan_check::{Probe, Prober};
 use portolan_feed::{Ground, Wish};
+use portolan_problems::Reporter;
 use portolan_table::Row;
 use portolan_target::{Count, Pool, Public, Tally, Target};
 use tokio::time::Instant;
 
 use crate::answer::Answer;
+use crate::problems;
 use crate::status::{PoolStatus, State, TargetStatus};
 
 /// A pool at work.
@@ -66,20 +68,28 @@ impl Running {
         prober: &Prober,
         public: &Public,
         count: &Count,
+        reporter: &Reporter,
         now: Instant,
     ) -> bool {
         let before = self.public.replace(*public);
         let is_new = before.is_none_or(|before| before != *public && self.pool.is_public());
         if is_new {
-            self.targets = self.probe(prober, public);
+            let targets = self.probe(prober, public);
+            for old in std::mem::replace(&mut self.targets, targets) {
+                let address = old.status.address;
+                if self.targets.iter().all(|it| it.status.address != address) {
+                    let subject = problems::target_subject(&self.name, address);
+                    reporter.clear(problems::TARGET_DOWN, &subject);
+                }
+            }
         }
         let mut has_changed = is_new || self.answer.short_until.is_some_and(|until| until <= now);
         for target in &mut self.targets {
             let before = target.status;
             target.update(count, self.pool.agree);
             has_changed |= before != target.status;
-            if !is_new {
-                target.log(&self.name, before.state);
+            if is_new || before != target.status {
+                target.report(&self.name, (!is_new).then_some(before.state), reporter);
             }
         }
         if !has_changed {
@@ -87,10 +97,30 @@ impl Running {
         }
         let targets: Vec<_> = self.targets.iter().map(|it| it.status).collect();
         let next = self.answer.next(&self.pool, &targets, public, now);
-        if next.is_all_down && !self.answer.is_all_down {
-            tracing::warn!(plugin = "pool", pool = &*self.name, answer = ?next.addresses, "all targets are down");
+        let before = std::mem::replace(&mut self.answer, next);
+        self.report(before.is_all_down, reporter);
+        before != self.answer || is_new
+    }
+
+    /// Raises or clears the problems of the whole pool.
+    fn report(&self, was_all_down: bool, reporter: &Reporter) {
+        let pool = &*self.name;
+        if self.answer.is_all_down {
+            reporter.raise_with(problems::all_down(&self.status()), |problem| {
+                if !was_all_down {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    tracing::warn!(plugin = "pool", pool, answer = ?self.answer.addresses, problem, hint, "all targets are down");
+                }
+            });
+        } else if was_all_down {
+            reporter.clear(problems::ALL_DOWN, pool);
         }
-        std::mem::replace(&mut self.answer, next) != self.answer || is_new
+        if self.targets.is_empty() {
+            // This is normal during the first round of wan-address, which logs its own failures.
+            reporter.raise_with(problems::no_address(pool), |_| {});
+        } else if self.pool.is_public() {
+            reporter.clear(problems::NO_PUBLIC_ADDRESS, pool);
+        }
     }
 
     /// Its rows for the table.
@@ -246,24 +276,33 @@ impl Probed {
         })
     }
 
-    /// Says that it has gone down, or come back.
-    fn log(&self, pool: &str, before: State) {
+    /// Raises or clears its problem. `before` is its last state, unless it has just been set up.
+    fn report(&self, pool: &str, before: Option<State>, reporter: &Reporter) {
         let TargetStatus {
             address,
             state,
             votes,
             ..
         } = self.status;
-        if (before == State::Down) == (state == State::Down) {
-            return;
-        }
-        let votes = format!("{} up, {} down", votes.up, votes.down);
+        let was_down = before.map(|before| before == State::Down);
+        let votes = || format!("{} up, {} down", votes.up, votes.down);
         if state == State::Down {
-            let (check, cause) = self.failure().unzip();
-            let cause = cause.as_deref().unwrap_or("other members see it down");
-            tracing::warn!(plugin = "pool", pool, %address, check, cause, votes, "target is down");
-        } else {
-            tracing::info!(plugin = "pool", pool, %address, votes, "target is up");
+            let failure = self.failure();
+            let problem = problems::target_down(pool, address, failure.as_ref());
+            reporter.raise_with(problem, |problem| {
+                if was_down == Some(false) {
+                    let (check, cause) = failure.unzip();
+                    let cause = cause.as_deref().unwrap_or(problems::OUTVOTED);
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    tracing::warn!(plugin = "pool", pool, %address, check, cause, votes = votes(), problem, hint, "target is down");
+                }
+            });
+        } else if was_down != Some(false) {
+            let subject = problems::target_subject(pool, address);
+            reporter.clear(problems::TARGET_DOWN, &subject);
+            if was_down == Some(true) {
+                tracing::info!(plugin = "pool", pool, %address, votes = votes(), "target is up");
+            }
         }
     }
 }

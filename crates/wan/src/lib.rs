@@ -10,6 +10,7 @@ mod accept;
 mod ask;
 mod family;
 mod metrics;
+mod problems;
 mod records;
 mod stun;
 mod task;

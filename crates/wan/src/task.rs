@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use portolan_problems::Reporter;
 use portolan_target::{HostAddress, Public, PublicRecord, WanSettings};
 use portolan_transport::Backoff;
 use prometheus::Registry;
@@ -15,6 +16,7 @@ use tokio_util::task::TaskTracker;
 use crate::ask;
 use crate::family::{Answer, Family};
 use crate::metrics::{Metrics, timestamp};
+use crate::problems;
 use crate::records::Records;
 
 /// The public address of the process, whatever the configuration in effect. Clones are the same.
@@ -44,6 +46,8 @@ struct State {
     families: [Family; 2],
     /// The records that follow them.
     records: Records,
+    /// Reports the families without a quorum.
+    reporter: Reporter,
 }
 
 /// What the families are called.
@@ -91,6 +95,7 @@ impl Wan {
         });
         if settings.is_none() {
             state.families = Default::default();
+            state.report();
             self.announce(&mut state, 0);
         }
     }
@@ -165,7 +170,6 @@ impl Wan {
         {
             return;
         }
-        let troubled_before = troubles(&state.families);
         for ((known, answers), family) in state.families.iter_mut().zip(answers).zip(NAMES) {
             let before = known.address.map(tracing::field::display);
             known.last_round = Some(SystemTime::now());
@@ -194,11 +198,7 @@ impl Wan {
                     .set(timestamp());
             }
         }
-        for (index, is_troubled) in troubles(&state.families).into_iter().enumerate() {
-            if is_troubled && !troubled_before[index] {
-                warn(NAMES[index], &state.families[index].answers);
-            }
-        }
+        state.report();
         self.announce(&mut state, settings.prefix);
     }
 
@@ -245,26 +245,33 @@ impl Wan {
     }
 }
 
+// === impl State ===
+
+impl State {
+    /// Raises or clears the problem of each family.
+    fn report(&self) {
+        let families = self.families.iter().zip(NAMES);
+        for ((known, family), is_troubled) in families.zip(troubles(&self.families)) {
+            if !is_troubled {
+                self.reporter.clear(problems::NO_PUBLIC_ADDRESS, family);
+                continue;
+            }
+            let problem = problems::no_quorum(family, known);
+            self.reporter.raise_with(problem, |problem| {
+                tracing::warn!(
+                    plugin = "wan-address",
+                    family,
+                    answers = problems::summary(&known.answers),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "no quorum for the public address"
+                );
+            });
+        }
+    }
+}
+
 /// Whether each family lacks a quorum that it should have.
 fn troubles([v4, v6]: &[Family; 2]) -> [bool; 2] {
     [v4.is_troubled(v6), v6.is_troubled(v4)]
-}
-
-/// Says that there is no quorum, and what each server said.
-fn warn(family: &str, answers: &[Answer]) {
-    let answers = answers.iter().map(
-        |Answer {
-             server, address, ..
-         }| match address {
-            Ok(address) => format!("{server}: {address}"),
-            Err(error) => format!("{server}: {error}"),
-        },
-    );
-    let answers = answers.collect::<Vec<_>>().join("; ");
-    tracing::warn!(
-        plugin = "wan-address",
-        family,
-        answers,
-        "no quorum for the public address"
-    );
 }

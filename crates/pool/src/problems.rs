@@ -1,0 +1,82 @@
+//! The problems of pools.
+
+use std::net::IpAddr;
+
+use portolan_problems::{Kind, Problem};
+
+use crate::status::{PoolStatus, State};
+
+pub(crate) const ALL_DOWN: Kind = Kind::critical("all_down");
+pub(crate) const TARGET_DOWN: Kind = Kind::warning("target_down");
+pub(crate) const NO_PUBLIC_ADDRESS: Kind = Kind::warning("no_public_address");
+pub(crate) const ABSTAINS: Kind = Kind::warning("pool_abstains");
+
+const PLUGIN: &str = "pool";
+
+/// The most targets that the detail of a problem names.
+const MAX_NAMED: usize = 3;
+
+/// The cause for a target that passes its checks here.
+pub(crate) const OUTVOTED: &str = "other members see it down";
+
+pub(crate) fn all_down(pool: &PoolStatus) -> Problem {
+    let down = || {
+        pool.targets
+            .iter()
+            .filter(|(it, _)| it.state == State::Down)
+    };
+    let causes = down().take(MAX_NAMED).map(|(target, cause)| {
+        let cause = cause.as_deref().unwrap_or(OUTVOTED);
+        format!("{} is down ({cause}). ", target.address)
+    });
+    let remedy = match down().next() {
+        Some(_) => "Restore a target, or correct the check. portolan pools shows each target.",
+        None => "All targets are switched off. Switch one on in the configuration.",
+    };
+    let title = format!("No target of {} is up.", pool.name);
+    problem(ALL_DOWN, &pool.name, pool.name.to_string(), title)
+        .with_detail(causes.collect::<String>() + "The answer is decided by all_down.")
+        .with_remedy(remedy)
+}
+
+pub(crate) fn target_down(
+    pool: &str,
+    address: IpAddr,
+    failure: Option<&(String, String)>,
+) -> Problem {
+    let title = format!("The target {address} of {pool} is down.");
+    let detail = match failure {
+        Some((check, cause)) => format!("The check {check} fails: {cause}."),
+        None => "Other cluster members see it down.".to_owned(),
+    };
+    problem(TARGET_DOWN, pool, target_subject(pool, address), title)
+        .with_detail(detail)
+        .with_remedy("Restore the target, or correct the check. portolan pools shows each target.")
+}
+
+pub(crate) fn target_subject(pool: &str, address: IpAddr) -> String {
+    format!("{address} ({pool})")
+}
+
+pub(crate) fn no_address(pool: &str) -> Problem {
+    let title = format!("The pool {pool} has no address.");
+    problem(NO_PUBLIC_ADDRESS, pool, pool.to_owned(), title)
+        .with_detail("Its targets depend on the public address, which is not known.")
+        .with_remedy("Add wan-address if it is missing. Otherwise portolan wan shows the cause.")
+}
+
+pub(crate) fn abstains() -> Problem {
+    let title = "This server does not vote on the targets of pools.";
+    Problem::new(ABSTAINS, "", title)
+        .with_plugin(PLUGIN)
+        .with_detail(
+            "It sees most targets down that other members see up, and follows their votes.",
+        )
+        .with_remedy("Check the routes and firewalls between this host and the targets.")
+}
+
+fn problem(kind: Kind, pool: &str, subject: String, title: String) -> Problem {
+    Problem::new(kind, subject, title)
+        .with_plugin(PLUGIN)
+        .with_zone(&pool)
+}

@@ -1,0 +1,41 @@
+//! The problem that the public address cannot be found.
+
+use portolan_problems::{Kind, Problem};
+
+use crate::family::{Answer, Family, REFUSED};
+
+pub(crate) const NO_PUBLIC_ADDRESS: Kind = Kind::warning("no_public_address");
+
+/// Describes a family without a quorum. `name` is `wan4` or `wan6`.
+pub(crate) fn no_quorum(name: &str, family: &Family) -> Problem {
+    let version = name.trim_start_matches("wan");
+    let results = || family.answers.iter().map(|answer| &answer.address);
+    let remedy = if results().any(|it| it.as_ref().is_err_and(|why| why.contains(REFUSED))) {
+        "The address that the servers see is not usable; portolan wan shows why. Set \
+         allow_private if it is right, or get a public address from your provider."
+    } else if results().all(Result::is_ok) {
+        "The servers see different addresses. Remove those that are wrong, or adjust quorum; \
+         portolan wan shows each answer."
+    } else {
+        "Check the Internet connection and the servers in wan-address; portolan wan shows each \
+         error."
+    };
+    let effect = match family.address {
+        Some(address) => format!("Names keep the last one, {address}."),
+        None => "Names that point to it have no address.".to_owned(),
+    };
+    let title = format!("The public IPv{version} address cannot be found.");
+    Problem::new(NO_PUBLIC_ADDRESS, name, title)
+        .with_plugin("wan-address")
+        .with_detail(format!("{effect} Results: {}.", summary(&family.answers)))
+        .with_remedy(remedy)
+}
+
+/// Lists the result of each server.
+pub(crate) fn summary(answers: &[Answer]) -> String {
+    let results = answers.iter().map(|answer| match &answer.address {
+        Ok(address) => format!("{}: {address}", answer.server),
+        Err(error) => format!("{}: {error}", answer.server),
+    });
+    results.collect::<Vec<_>>().join("; ")
+}
