@@ -222,7 +222,7 @@ impl House {
         away.other = None;
         Ok(vec![
             away.await_title("The cluster member attic is unreachable.")?,
-            undocked.await_title("Docker is away.")?,
+            undocked.await_title("Cannot get the containers from Docker at ")?,
             cut.await_title("No upstream answers.")?,
             alone.await_title("nas is alone in its cluster.")?,
         ])
@@ -322,14 +322,15 @@ impl House {
         }
     }
 
-    /// Waits until the headline is this.
+    /// Waits until the headline begins with this text.
     fn await_title(self, expected: &str) -> anyhow::Result<Self> {
         let begin = clock();
         let mut last = Value::Null;
         while begin.elapsed() < PATIENCE {
             let (_, body) = http::get(self.site.ports.health, "/api/v1/status")?;
             last = serde_json::from_str(&body).context("no status")?;
-            if last["title"] == expected && last["state"] != "starting" {
+            let title = last["title"].as_str().unwrap_or_default();
+            if title.starts_with(expected) && last["state"] != "starting" {
                 return Ok(self);
             }
             pause(Duration::from_millis(100));
