@@ -20,7 +20,6 @@ use tokio_util::task::TaskTracker;
 
 use crate::paths;
 use crate::paths::Listing;
-use crate::paths::Selection;
 use crate::points::Points;
 use crate::problems;
 use crate::read::ReadError;
@@ -32,35 +31,9 @@ use crate::state::Fault;
 use crate::state::Files;
 use crate::state::Outcome;
 use crate::state::PathFault;
+use crate::stopped::Stopped;
+use crate::target::Target;
 use crate::watch::Watcher;
-
-/// What to follow, and how.
-#[derive(Clone, Debug)]
-pub(crate) struct Target {
-    /// Name of the directive in logs.
-    pub(crate) plugin: &'static str,
-    /// What the files are, in logs.
-    pub(crate) kind: &'static str,
-    /// How a log says that a path is not there.
-    pub(crate) missing: &'static str,
-    /// Files, directories and patterns.
-    pub(crate) paths: Vec<String>,
-    /// Paths that stock configurations name whether or not the user has files there.
-    pub(crate) optional: &'static [&'static str],
-    /// Which members of directories and matches of patterns count.
-    pub(crate) selection: Selection,
-    /// Longest file that is read, in octets.
-    pub(crate) max_size: u64,
-    /// The remedy for a file that is longer.
-    pub(crate) size_remedy: &'static str,
-    /// How often to look even if no change is reported. `None` looks once.
-    pub(crate) reload: Option<Duration>,
-    /// Whether to ask the operating system for change notification.
-    pub(crate) notify: bool,
-    /// Whether a file counts that ends with a line, though more may follow: what it
-    /// says so far is right.
-    pub(crate) takes_parts: bool,
-}
 
 /// Keeps looking at files.
 #[derive(Debug)]
@@ -100,17 +73,6 @@ pub(crate) struct Load<P> {
     pub(crate) seen: Seen,
     /// What it says, if that is not what it said before.
     pub(crate) parsed: Option<P>,
-}
-
-/// Why a task cannot go on.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Stopped {
-    /// Nobody takes the rows any more.
-    #[error("the record table is gone")]
-    NoTable,
-    /// The blocking pool did not finish a piece of work.
-    #[error("work on the files was broken off")]
-    BrokenOff(#[source] task::JoinError),
 }
 
 // === impl Follower ===

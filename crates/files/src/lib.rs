@@ -32,6 +32,8 @@ mod points;
 mod problems;
 mod read;
 mod state;
+mod stopped;
+mod target;
 pub mod traefik;
 mod watch;
 pub mod zones;

@@ -8,7 +8,7 @@ use portolan_table::Change;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 
-use crate::follow::Stopped;
+use crate::stopped::Stopped;
 
 /// A running task as others see it.
 #[derive(Clone, Debug)]

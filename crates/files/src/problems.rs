@@ -10,9 +10,10 @@ use portolan_problems::{Kind, MAX_PER_KIND, Problem, Reporter};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::follow::{Stopped, Target};
 use crate::paths::is_pattern;
 use crate::state::{Fault, PathFault};
+use crate::stopped::Stopped;
+use crate::target::Target;
 use crate::watch::WatchError;
 
 pub(crate) const ZONE_MISSING: Kind = Kind::critical("zone_missing");

@@ -24,6 +24,9 @@ pub use metrics::Families;
 pub use router::router_with;
 pub use task::TraefikTask;
 
+/// Name of the directive in logs.
+const PLUGIN: &str = "traefik-externals";
+
 /// Longest file that is read, in octets; also of variables.
 pub const MAX_FILE_SIZE: u64 = 1 << 20;
 

@@ -19,6 +19,7 @@ mod notifier;
 mod primary;
 mod problems;
 mod schedule;
+mod secondary;
 mod store;
 
 pub use copies::Copies;
@@ -28,7 +29,7 @@ pub use notices::Notice;
 pub use notices::Notices;
 pub use notices::Verdict;
 pub use notifier::Notifier;
-pub use notifier::Secondary;
 pub use primary::Failure;
 pub use primary::Primary;
+pub use secondary::Secondary;
 pub use store::Store;

@@ -20,7 +20,6 @@ use portolan_proto::Rcode;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_tsig::Exchange;
-use portolan_tsig::Key;
 use portolan_tsig::unix_seconds;
 use portolan_zone::Journals;
 use portolan_zone::Zone;
@@ -33,6 +32,7 @@ use tracing::warn;
 
 use crate::Notice;
 use crate::Notices;
+use crate::Secondary;
 use crate::Verdict;
 use crate::clock::now;
 use crate::lag::Lag;
@@ -60,28 +60,6 @@ pub struct Notifier {
     exchanges: BTreeMap<(Name, usize), Exchange>,
     /// The sockets, by the address that they are bound to.
     sockets: BTreeMap<IpAddr, Arc<UdpSocket>>,
-}
-
-/// A server that is told of zones.
-#[derive(Clone, Debug)]
-pub struct Secondary {
-    /// The zones within these.
-    pub zones: Vec<Name>,
-    /// Where it is.
-    pub server: SocketAddr,
-    /// The address that it is told from; `None` for what the system takes.
-    pub source: Option<IpAddr>,
-    /// What messages are signed with.
-    pub key: Option<Key>,
-}
-
-// === impl Secondary ===
-
-impl Secondary {
-    /// Whether it is told of a zone.
-    pub(crate) fn has(&self, apex: &Name) -> bool {
-        self.zones.iter().any(|zone| apex.is_within(zone))
-    }
 }
 
 // === impl Notifier ===

@@ -4,8 +4,8 @@ use portolan_problems::{Problem, Reporter};
 use tracing::warn;
 
 use super::parse::Parsed;
-use crate::follow::Target;
 use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
+use crate::target::Target;
 
 /// Raises or clears the problems of one file. `place` turns the number of a line into `FILE:LINE`.
 pub(super) fn lines(

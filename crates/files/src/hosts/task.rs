@@ -15,8 +15,6 @@ use tracing::info;
 
 use crate::follow::Follower;
 use crate::follow::Look;
-use crate::follow::Stopped;
-use crate::follow::Target;
 use crate::follow::spawn;
 use crate::hosts::Config;
 use crate::hosts::Families;
@@ -34,6 +32,8 @@ use crate::paths::Directories;
 use crate::paths::NULL_DEVICE;
 use crate::paths::Selection;
 use crate::problems;
+use crate::stopped::Stopped;
+use crate::target::Target;
 
 /// Keeps the rows of one `hosts` directive true to its files.
 #[derive(Debug)]

@@ -9,14 +9,14 @@ use portolan_problems::Reporter;
 use tracing::info;
 use tracing::warn;
 
+use super::PLUGIN;
 use super::config::Variables;
 use super::env_file;
 use super::env_file::EnvFile;
-use super::task::PLUGIN;
 use crate::follow::Follower;
-use crate::follow::Stopped;
-use crate::follow::Target;
 use crate::problems::BAD_ENV_LINES;
+use crate::stopped::Stopped;
+use crate::target::Target;
 
 /// Follows the files of variables.
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use portolan_problems::{Problem, Reporter};
 use tracing::warn;
 
 use super::MAX_NAMES;
+use super::PLUGIN;
 use super::routers::{FileError, Parsed};
-use super::task::PLUGIN;
 use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
 
 /// The problems of the content of all files.

@@ -24,6 +24,7 @@ use super::EXTENSIONS;
 use super::Families;
 use super::MAX_FILE_SIZE;
 use super::MAX_FILES;
+use super::PLUGIN;
 use super::environment::Environment;
 use super::ledger::Ledger;
 use super::metrics::Share;
@@ -33,14 +34,14 @@ use super::routers::FileError;
 use super::routers::Parsed;
 use crate::follow::Follower;
 use crate::follow::Look;
-use crate::follow::Stopped;
-use crate::follow::Target;
 use crate::follow::spawn;
 use crate::outlet::Handle;
 use crate::outlet::Outlet;
 use crate::paths::Directories;
 use crate::paths::Selection;
 use crate::problems;
+use crate::stopped::Stopped;
+use crate::target::Target;
 
 /// Keeps the rows of one `traefik-externals` directive true to its files.
 #[derive(Debug)]
@@ -283,9 +284,6 @@ fn env_files(config: &Config) -> Target {
         ..directory(config)
     }
 }
-
-/// Name of the directive in logs.
-pub(super) const PLUGIN: &str = "traefik-externals";
 
 #[cfg(test)]
 mod tests;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_zone::MAX_OCTETS;
 
-use crate::follow::Target;
 use crate::paths::Directories;
 use crate::paths::Selection;
+use crate::target::Target;
 use crate::zones::MAX_FILES;
 
 /// The zone files of one directive.

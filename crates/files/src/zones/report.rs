@@ -7,12 +7,12 @@ use portolan_proto::Name;
 use portolan_zone::{Doubt, Mistake, Warning};
 use tracing::warn;
 
-use crate::follow::Target;
 use crate::problems::{
     self, BAD_ZONE_FILE, BAD_ZONE_RECORDS, DOUBTFUL_FILE, DUPLICATE_ZONE_FILE, FILE_MISSING,
     ZONE_MISSING,
 };
 use crate::state::PathFault;
+use crate::target::Target;
 
 /// The problems of the zones of one directive.
 #[derive(Debug)]

@@ -17,11 +17,11 @@ use tracing::info;
 use tracing::warn;
 
 use crate::follow::Follower;
-use crate::follow::Stopped;
 use crate::follow::blocking;
 use crate::follow::spawn;
 use crate::problems;
 use crate::state::PathFault;
+use crate::stopped::Stopped;
 use crate::zones::Config;
 use crate::zones::Naming;
 use crate::zones::read::Reading;
