@@ -223,10 +223,7 @@ pub(crate) fn look_up<'a>(
                     end: End::Any,
                 };
             }
-            Lookup::NoData
-            | Lookup::EmptyNonTerminal {
-                under_wildcard: true,
-            } => {
+            Lookup::NoData => {
                 if layer.passes_known(qname, qtype) {
                     exists = true;
                     continue;
@@ -237,9 +234,7 @@ pub(crate) fn look_up<'a>(
                     end: End::NoData,
                 };
             }
-            Lookup::EmptyNonTerminal {
-                under_wildcard: false,
-            } => exists = true,
+            Lookup::EmptyNonTerminal => exists = true,
             Lookup::Unknown => {}
         }
         if decider.is_none() && !layer.passes(qname, qtype) {
@@ -320,13 +315,7 @@ fn layer_of_service<'a>(
 
 /// Whether a layer has nothing to say about a name.
 fn is_unknown(found: &Lookup<'_>) -> bool {
-    matches!(
-        found,
-        Lookup::Unknown
-            | Lookup::EmptyNonTerminal {
-                under_wildcard: false
-            }
-    )
+    matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal)
 }
 
 /// Follows a CNAME through the layers of one snapshot.

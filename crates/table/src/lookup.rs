@@ -18,6 +18,10 @@ use crate::wire;
 ///
 /// The RRset of a wildcard is given as it is: the owner to be written is the
 /// query name in any case (RFC 4592 §3.3.3).
+///
+/// Unlike in a zone (RFC 4592 §2.2.2), an empty non-terminal does not block a wildcard. Sources
+/// are independent of each other, so a container named `api.shop.example` must not take
+/// `shop.example` away from a proxy that has `*.example`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lookup<'a> {
     /// The RRset that was asked for.
@@ -29,15 +33,8 @@ pub enum Lookup<'a> {
     Any,
     /// The name exists and has no RRset of the type.
     NoData,
-    /// The name itself holds nothing, but there are names below it.
-    EmptyNonTerminal {
-        /// Whether a wildcard would match the name if empty non-terminals did
-        /// not block wildcards. Then this layer answers for the name, and it
-        /// is NODATA (RFC 4592 §2.2.2). Otherwise the name is as good as
-        /// unknown: a layer lies over other zones and knows only some of
-        /// their names.
-        under_wildcard: bool,
-    },
+    /// The name has no records and no wildcard matches it, but there are names below it.
+    EmptyNonTerminal,
     /// The layer does not have the name.
     Unknown,
 }
@@ -59,7 +56,8 @@ impl Snapshot {
     ///
     /// Nothing is allocated. A name that exists costs one probe; one that does
     /// not costs one more in a layer with wildcards if its parent exists, and
-    /// otherwise about one for each doubling of its labels.
+    /// otherwise about one for each doubling of its labels. Each empty
+    /// non-terminal between there and the highest wildcard adds one.
     #[inline]
     pub fn lookup(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> Lookup<'_> {
         self.lookup_in(self.find(qname), layer, qname, qtype)
@@ -84,8 +82,10 @@ impl Snapshot {
                 break;
             }
             if entry.slot == Slot::Empty {
-                let under_wildcard = self.is_covered(layer, qname);
-                return Lookup::EmptyNonTerminal { under_wildcard };
+                return match self.synthesize(layer, qname, qtype) {
+                    Lookup::Unknown => Lookup::EmptyNonTerminal,
+                    found => found,
+                };
             }
             let found = answer(entry.rrset, qtype);
             if matches!(found, Lookup::Answer(_)) {
@@ -117,7 +117,7 @@ impl Snapshot {
         addresses
     }
 
-    /// What a wildcard says about a name that does not exist.
+    /// What a wildcard says about a name that has no records of its own.
     #[inline(never)]
     fn synthesize(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> Lookup<'_> {
         let mut exists = Lookup::Unknown;
@@ -130,63 +130,56 @@ impl Snapshot {
         exists
     }
 
-    /// The entries of the name whose wildcard, if it has one, matches `qname`,
-    /// which does not exist.
+    /// Returns the entries of the name whose wildcard, if it has one, matches `qname`: the nearest
+    /// ancestor with records or a wildcard.
     fn closest_encloser(&self, layer: LayerId, qname: &[u8]) -> Run<'_> {
         let Some(view) = self.wildcards_of(layer) else {
             return Run::default();
         };
-        let Some(parent) = wire::parent(qname) else {
+        let may_match = |name: &&[u8]| Some(name.len()) >= view.shortest_wildcard_parent;
+        let Some(parent) = wire::parent(qname).filter(may_match) else {
             return Run::default();
         };
         let run = self.run(layer, parent);
-        match view.wildcard_depth {
-            WildcardDepth::Any if run.is_empty() => self.nearest_existing(layer, parent),
-            WildcardDepth::Any | WildcardDepth::One => run,
+        if view.wildcard_depth == WildcardDepth::One {
+            return run;
         }
+        let (nearest, run) = match run.is_empty() {
+            true => self.nearest_existing(layer, parent),
+            false => (parent, run),
+        };
+        let above = wire::ancestors(nearest).take_while(may_match);
+        std::iter::once(run)
+            .chain(above.map(|name| self.run(layer, name)))
+            .find(|run| run.entries().any(|entry| entry.slot != Slot::Empty))
+            .unwrap_or_default()
     }
 
-    /// The entries of the nearest ancestor that exists (RFC 4592 §3.3.1).
+    /// The nearest ancestor that exists, and its entries (RFC 4592 §3.3.1).
     ///
     /// Whatever is above a name that exists exists too, so that halving finds
     /// it: a query name of 127 labels costs eight probes.
-    fn nearest_existing(&self, layer: LayerId, name: &[u8]) -> Run<'_> {
+    fn nearest_existing<'n>(&self, layer: LayerId, name: &'n [u8]) -> (&'n [u8], Run<'_>) {
         let mut starts = [0u8; MAX_NAME / 2];
         let mut count = 0;
         for (start, above) in starts.iter_mut().zip(wire::ancestors(name)) {
             *start = u8::try_from(name.len() - above.len()).unwrap_or(u8::MAX);
             count += 1;
         }
-        let (mut low, mut high, mut nearest) = (0usize, count, Run::default());
+        let (mut low, mut high, mut nearest) = (0usize, count, Default::default());
         while low < high {
             let middle = low.midpoint(high);
             let start = starts.get(middle).copied().map_or(0, usize::from);
-            let run = self.run(layer, name.get(start..).unwrap_or_default());
+            let above = name.get(start..).unwrap_or_default();
+            let run = self.run(layer, above);
             if run.is_empty() {
                 low = middle + 1;
             } else {
-                nearest = run;
+                nearest = (above, run);
                 high = middle;
             }
         }
         nearest
-    }
-
-    /// Whether a wildcard would match an empty non-terminal if the nearest
-    /// name above with data or a wildcard were the closest encloser.
-    fn is_covered(&self, layer: LayerId, name: &[u8]) -> bool {
-        let Some(view) = self.wildcards_of(layer) else {
-            return false;
-        };
-        let reach = match view.wildcard_depth {
-            WildcardDepth::One => 1,
-            WildcardDepth::Any => usize::MAX,
-        };
-        wire::ancestors(name)
-            .take(reach)
-            .map(|above| self.run(layer, above))
-            .find(|run| run.entries().any(|entry| entry.slot != Slot::Empty))
-            .is_some_and(|run| run.of_slot(Slot::Wildcard).next().is_some())
     }
 }
 

@@ -42,8 +42,9 @@ pub(crate) struct LayerView {
     pub(crate) id: LayerId,
     /// How far its wildcards reach.
     pub(crate) wildcard_depth: WildcardDepth,
-    /// Whether it has a wildcard at all.
-    pub(crate) has_wildcards: bool,
+    /// The wire length of the shortest name with a wildcard below it, if there are wildcards. The
+    /// search for a wildcard skips shorter names.
+    pub(crate) shortest_wildcard_parent: Option<usize>,
 }
 
 /// Where a name belongs, in every snapshot of one table.
@@ -275,7 +276,7 @@ impl Snapshot {
             .iter()
             .find(|view| view.id == layer)
             .copied()
-            .filter(|view| view.has_wildcards)
+            .filter(|view| view.shortest_wildcard_parent.is_some())
     }
 
     /// How many shards two snapshots do not share.

@@ -78,7 +78,7 @@ impl Gateways {
         is_denied
             && self.layers.iter().all(|layer| {
                 let found = snapshot.lookup(*layer, qname.as_wire(), qtype);
-                matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal { .. })
+                matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal)
             })
     }
 }

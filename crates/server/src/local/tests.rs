@@ -187,21 +187,13 @@ fn a_name_above_known_ones_is_empty_or_goes_on() {
 }
 
 #[test]
-fn an_empty_name_under_a_wildcard_is_known() {
+fn a_deeper_name_leaves_no_gap_in_a_wildcard() {
     let rows = [(0, "*.test", a(1)), (0, "a.b.test", a(2))];
     let layers = [passing(0, ".")];
-    assert_eq!(
-        found(&layers, &rows, "b.test", Rtype::A),
-        "0: 0 cnames, nodata"
-    );
-    assert_eq!(
-        found(&layers, &rows, "c.test", Rtype::A),
-        "0: 0 cnames, 1 A"
-    );
-    assert_eq!(
-        found(&layers, &rows, "c.test", Rtype::TXT),
-        "0: 0 cnames, nodata"
-    );
+    for qname in ["b.test", "c.b.test", "c.test"] {
+        let found = found(&layers, &rows, qname, Rtype::A);
+        assert_eq!(found, "0: 0 cnames, 1 A", "{qname}");
+    }
 }
 
 #[test]

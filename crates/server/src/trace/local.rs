@@ -70,7 +70,7 @@ impl LocalWord {
                 layer: layer.layer,
                 plugin: layer.plugin,
                 serves: layer.serves(&qname, qtype),
-                has: !matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal { .. }),
+                has: !matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal),
             }
         };
         let target = |alias: &RrsetRef<'_>| alias.target().map(Qname::to_name);

@@ -1,6 +1,6 @@
 //! What the builder counts in one layer.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use foldhash::quality::RandomState;
@@ -26,8 +26,8 @@ pub(super) struct Layer {
     names: usize,
     /// Owners that are reverse names.
     reverse_names: usize,
-    /// Owners that are wildcards.
-    wildcards: usize,
+    /// The number of wildcards, by the wire length of their parent.
+    wildcards: BTreeMap<usize, usize>,
     /// How many owners are below a name, where there are any. A name of this
     /// map that is no owner is an empty non-terminal (RFC 4592 §2.2.2).
     below: HashMap<Name, u32, RandomState>,
@@ -46,7 +46,7 @@ impl Layer {
             rows: 0,
             names: 0,
             reverse_names: 0,
-            wildcards: 0,
+            wildcards: BTreeMap::new(),
             below: HashMap::default(),
             hidden: 0,
         }
@@ -58,7 +58,9 @@ impl Layer {
         self.history.note_added(owner);
         self.names += 1;
         self.reverse_names += usize::from(is_reverse(owner.as_wire()));
-        self.wildcards += usize::from(owner.is_wildcard());
+        if let Some(length) = wildcard_parent_length(owner) {
+            *self.wildcards.entry(length).or_default() += 1;
+        }
         for above in wire::ancestors(owner.as_wire()) {
             if let Some(count) = self.below.get_mut(above) {
                 *count += 1;
@@ -76,7 +78,12 @@ impl Layer {
         self.history.note_removed(owner);
         self.names -= 1;
         self.reverse_names -= usize::from(is_reverse(owner.as_wire()));
-        self.wildcards -= usize::from(owner.is_wildcard());
+        if let Some(length) = wildcard_parent_length(owner) {
+            match self.wildcards.get_mut(&length) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => _ = self.wildcards.remove(&length),
+            }
+        }
         for above in wire::ancestors(owner.as_wire()) {
             match self.below.get_mut(above) {
                 Some(count) if *count > 1 => *count -= 1,
@@ -99,7 +106,7 @@ impl Layer {
 
     /// Whether there are wildcards.
     pub(super) fn has_wildcards(&self) -> bool {
-        self.wildcards > 0
+        !self.wildcards.is_empty()
     }
 
     /// Counts the rows of an owner, and how many of them are hidden: no longer
@@ -114,7 +121,7 @@ impl Layer {
         LayerView {
             id,
             wildcard_depth: self.options.wildcard_depth,
-            has_wildcards: self.has_wildcards(),
+            shortest_wildcard_parent: self.wildcards.keys().next().copied(),
         }
     }
 
@@ -128,4 +135,9 @@ impl Layer {
             hidden: self.hidden,
         }
     }
+}
+
+fn wildcard_parent_length(owner: &Name) -> Option<usize> {
+    let parent = wire::parent(owner.as_wire()).filter(|_| owner.is_wildcard())?;
+    Some(parent.len())
 }

@@ -62,7 +62,7 @@ enum Found {
     /// `Lookup::NoData`.
     NoData,
     /// `Lookup::EmptyNonTerminal`.
-    EmptyNonTerminal(bool),
+    EmptyNonTerminal,
     /// `Lookup::Unknown`.
     Unknown,
 }
@@ -250,24 +250,18 @@ impl Model {
             zone.get(&source)
         };
         let above = || (0..qname.len()).rev().map(|length| &qname[..length]);
-        if exists(&qname) {
-            let mut enclosers = above();
-            let covered = match depth {
-                WildcardDepth::One => enclosers.next().is_some_and(|e| wildcard(e).is_some()),
-                WildcardDepth::Any => enclosers
-                    .find(|e| zone.contains_key(*e) || wildcard(e).is_some())
-                    .is_some_and(|e| wildcard(e).is_some()),
-            };
-            return Found::EmptyNonTerminal(covered);
-        }
-        // RFC 4592 §3.3.1: closest encloser, then source of synthesis.
-        let Some(encloser) = above().find(|name| exists(name)) else {
-            return Found::Unknown;
+        let mut enclosers = above();
+        let encloser = match depth {
+            WildcardDepth::One => enclosers.next(),
+            WildcardDepth::Any => {
+                enclosers.find(|e| zone.contains_key(*e) || wildcard(e).is_some())
+            }
         };
-        if depth == WildcardDepth::One && encloser.len() + 1 != qname.len() {
-            return Found::Unknown;
+        match encloser.and_then(wildcard) {
+            Some(rows) => answer(rows, qtype),
+            None if exists(&qname) => Found::EmptyNonTerminal,
+            None => Found::Unknown,
         }
-        wildcard(encloser).map_or(Found::Unknown, |rows| answer(rows, qtype))
     }
 }
 
@@ -328,9 +322,7 @@ fn dump(snapshot: &Snapshot) -> Vec<Found> {
                     Lookup::Cname(rrset) => Found::Cname(rrset.to_rrset()),
                     Lookup::Any => Found::Any,
                     Lookup::NoData => Found::NoData,
-                    Lookup::EmptyNonTerminal { under_wildcard } => {
-                        Found::EmptyNonTerminal(under_wildcard)
-                    }
+                    Lookup::EmptyNonTerminal => Found::EmptyNonTerminal,
                     Lookup::Unknown => Found::Unknown,
                 });
             }

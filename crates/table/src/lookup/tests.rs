@@ -14,7 +14,7 @@ use crate::Source;
 use crate::Table;
 
 #[test]
-fn the_example_of_rfc_4592_is_answered_as_it_says() {
+fn the_example_of_rfc_4592_is_answered_as_it_says_except_at_empty_non_terminals() {
     // RFC 4592 §2.2.1, with the types that sources can assert.
     let snapshot = snapshot(
         WildcardDepth::Any,
@@ -35,10 +35,11 @@ fn the_example_of_rfc_4592_is_answered_as_it_says() {
         ("host1.example", Rtype::MX, "nodata"),
         ("sub.*.example", Rtype::MX, "nodata"),
         ("_telnet._tcp.host1.example", Rtype::A, "unknown"),
-        ("_telnet._tcp.host2.example", Rtype::A, "unknown"),
         ("ghost.*.example", Rtype::A, "unknown"),
-        ("host2.example", Rtype::A, "empty, under wildcard"),
-        ("_tcp.host2.example", Rtype::A, "empty, under wildcard"),
+        // host2.example has no records, so it does not block the wildcard.
+        ("host2.example", Rtype::A, "192.0.2.2"),
+        ("_tcp.host2.example", Rtype::A, "192.0.2.2"),
+        ("_telnet._tcp.host2.example", Rtype::A, "192.0.2.2"),
         // host1.example holds data: without the name below it, it and not the
         // wildcard would be found.
         ("_tcp.host1.example", Rtype::A, "empty"),
@@ -64,7 +65,7 @@ fn a_wildcard_of_depth_one_matches_one_label() {
         ("a.example", "192.0.2.2"),
         ("d.c.example", "unknown"),
         ("example", "empty"),
-        ("b.example", "empty, under wildcard"),
+        ("b.example", "192.0.2.1"),
         ("y.b.example", "empty"),
         ("d.a.example", "unknown"),
         ("*.example", "192.0.2.1"),
@@ -93,8 +94,9 @@ fn a_wildcard_at_the_root_matches_what_nothing_else_does() {
     for (qname, expected) in [
         ("org", "192.0.2.1"),
         ("a.b.c.org", "192.0.2.1"),
-        ("example", "empty, under wildcard"),
-        ("b.example", "unknown"),
+        ("example", "192.0.2.1"),
+        ("b.example", "192.0.2.1"),
+        ("b.a.example", "unknown"),
     ] {
         assert_eq!(found(&snapshot, qname, Rtype::A), expected, "{qname}");
     }
@@ -111,12 +113,7 @@ fn names_of_many_labels_find_their_wildcard() {
         let qname = format!("{}f.example", "a.".repeat(labels - 1));
         assert_eq!(found(&snapshot, &qname, Rtype::A), "192.0.2.1", "{qname}");
         let qname = format!("{}e.example", "f.".repeat(labels - 1));
-        let expected = if labels == 1 {
-            "empty, under wildcard"
-        } else {
-            "unknown"
-        };
-        assert_eq!(found(&snapshot, &qname, Rtype::A), expected, "{qname}");
+        assert_eq!(found(&snapshot, &qname, Rtype::A), "192.0.2.1", "{qname}");
     }
 }
 
@@ -150,10 +147,7 @@ fn found(snapshot: &Snapshot, qname: &str, qtype: Rtype) -> String {
         Lookup::Cname(rrset) => format!("alias {}", rrset.target().unwrap()),
         Lookup::Any => "any".into(),
         Lookup::NoData => "nodata".into(),
-        Lookup::EmptyNonTerminal {
-            under_wildcard: true,
-        } => "empty, under wildcard".into(),
-        Lookup::EmptyNonTerminal { .. } => "empty".into(),
+        Lookup::EmptyNonTerminal => "empty".into(),
         Lookup::Unknown => "unknown".into(),
     }
 }
