@@ -61,6 +61,7 @@ pub(crate) mod wan_address;
 pub(crate) mod whoami;
 pub(crate) mod zone;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,6 +156,9 @@ macro_rules! directives {
             /// The keys, in the order of the text. Never empty.
             pub keys: Vec<Located<Key>>,
             $($(#[$doc])* pub $module: $value,)+
+            /// The zones that the block mentions but whose queries go to another block on all of
+            /// its listeners, each with the position of that block.
+            pub(crate) shadowed: BTreeMap<Name, Located<()>>,
         }
 
         /// How each directive is written.
@@ -165,6 +169,7 @@ macro_rules! directives {
             pub(crate) fn read(keys: Vec<Located<Key>>, setup: &mut Setup<'_>) -> Self {
                 Self {
                     keys,
+                    shadowed: BTreeMap::new(),
                     $($module: setup.run(&$module::FORM, $module::setup),)+
                 }
             }

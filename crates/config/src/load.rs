@@ -27,6 +27,7 @@ use crate::review::tls;
 use crate::review::transfer;
 use crate::review::tsig;
 use crate::review::wan_address;
+use crate::stage;
 use crate::token::RawBlock;
 use crate::toml;
 
@@ -130,6 +131,7 @@ fn finish(
         .collect();
     publish::add_from_environment(&mut blocks, options.env, &mut sink);
     overlap::check(&blocks, &mut sink);
+    stage::find_shadowed(&mut blocks);
     docker_cluster::check_together(&blocks, &mut sink);
     pool::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);
@@ -188,7 +190,7 @@ fn warn_about(config: &Config, sink: &mut Sink) {
             if !stage.reached {
                 let message = format!("'{}' is never reached: {}", stage.name, stage.note);
                 sink.warn(&stage.position, message);
-            } else if stage.note.starts_with("reverse") {
+            } else if stage.remedy.is_some() {
                 sink.warn(&stage.position, format!("'{}': {}", stage.name, stage.note));
             }
         }

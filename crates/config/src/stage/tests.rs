@@ -213,3 +213,64 @@ fn the_note_names_the_stage_in_the_way() {
         );
     }
 }
+
+#[test]
+fn other_blocks_templates_and_rewrites_are_taken_into_account() {
+    let dead = ". { bind 127.0.0.1\n forward a.org 192.0.2.1\n }\n";
+    for (text, expected) in [
+        (format!("{dead}org {{ bind 127.0.0.1 127.0.0.2\n whoami\n }}"), &["-forward"][..]),
+        (format!("{dead}org {{ bind 127.0.0.2\n whoami\n }}"), &["forward"]),
+        (format!("{dead}org:5353 {{ bind 127.0.0.1\n whoami\n }}"), &["forward"]),
+        (format!("{dead}b.a.org {{ bind 127.0.0.1\n whoami\n }}"), &["forward"]),
+        (
+            format!("{dead}org {{ bind 127.0.0.1\n view v {{\n expr type() == 'A'\n }}\n whoami\n }}"),
+            &["forward"],
+        ),
+        (". { file db a.org\n }\na.org { whoami\n }".to_owned(), &["-file"]),
+        (
+            "a.org { rewrite name suffix .a.org .lan\n forward lan 192.0.2.1\n forward net 192.0.2.1\n }".to_owned(),
+            &["rewrite", "forward", "-forward"],
+        ),
+        (
+            ". { template ANY ANY org\n forward a.org 192.0.2.1\n forward . 192.0.2.1\n }".to_owned(),
+            &["template", "-forward", "forward"],
+        ),
+        (
+            ". { template ANY ANY {\n answer \"a.org. CNAME b.net.\"\n }\n forward . 192.0.2.1\n }".to_owned(),
+            &["template", "forward"],
+        ),
+    ] {
+        assert_eq!(stages(&text), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_remedy_is_given_for_mistakes_only() {
+    for (text, expected) in [
+        (
+            ". {\n hosts x\n docker-cluster\n forward . 192.0.2.1\n cache\n}",
+            Some(
+                "Add fallthrough to hosts at Corefile:2:2 and to docker-cluster at Corefile:3:2, or remove forward.",
+            ),
+        ),
+        (
+            ". {\n hosts x\n forward . 192.0.2.1\n}",
+            Some("Add fallthrough to hosts at Corefile:2:2, or remove forward."),
+        ),
+        (
+            ". {\n forward . 192.0.2.1\n forward a.org 192.0.2.2\n}",
+            Some("Move it above the forward at Corefile:2:2: the first match is used."),
+        ),
+        (". {\n hosts x\n forward 10.in-addr.arpa 192.0.2.1\n}", None),
+        (
+            "a.org {\n file db\n docker-cluster\n forward . 192.0.2.1\n}",
+            None,
+        ),
+        (". {\n docker-cluster\n cache\n}", None),
+    ] {
+        let loaded = load(text);
+        let stages = loaded.config.blocks.first().expect("a block").stages();
+        let remedies: Vec<String> = stages.into_iter().filter_map(|it| it.remedy).collect();
+        assert_eq!(remedies, expected.as_slice(), "{text}");
+    }
+}
