@@ -13,8 +13,10 @@ mod pages;
 pub(crate) mod problems;
 mod readers;
 mod records;
+mod routing;
 pub(crate) mod schema;
 mod size;
+mod split;
 mod zones;
 
 use std::time::Duration;

@@ -9,6 +9,7 @@ mod listeners;
 mod pools;
 mod process;
 mod publish;
+mod routing;
 mod zones;
 
 use std::time::Duration;

@@ -120,6 +120,37 @@ fn a_record_that_a_rewritten_query_reaches_is_served() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_record_is_hidden_by_an_earlier_wildcard_and_by_a_block_with_more_addresses()
+-> anyhow::Result<()> {
+    let site = Site::start(
+        ".:@dns {
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    hosts /dev/null {
+        192.0.2.7 *.example.org
+        192.0.2.8 a.example.net
+        fallthrough
+    }
+    pool a.example.org {
+        target 192.0.2.9
+    }
+}
+example.net:@dns {
+    bind 127.0.0.1 127.0.0.2
+    hosts /dev/null
+}
+",
+    )?;
+    site.ports.await_address("a.example.org", [192, 0, 2, 7])?;
+    await_rows(
+        &site,
+        "type=A&state=hidden",
+        "/reason",
+        &["not_asked", "earlier_stage"],
+    )
+}
+
+#[test]
 fn a_name_of_a_hosts_file_in_another_block_is_explained() -> anyhow::Result<()> {
     let corefile = "example.org:@dns {
     bind 127.0.0.1

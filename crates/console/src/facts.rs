@@ -67,6 +67,39 @@ pub struct Facts {
     pub upstreams: Vec<Upstream>,
     /// Where `forward` is written that is there for the name.
     pub forward: Option<String>,
+    /// Why this server failed the query itself after it was forwarded.
+    pub forward_failure: Option<String>,
+    /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
+    pub hidden_types: Option<HiddenTypes>,
+    /// A local name that the upstream's answer leads to, and has other records for.
+    pub bypassed: Option<Bypassed>,
+    /// The name in the zone that makes the zone deny the query.
+    pub deeper_name: Option<DeeperName>,
+}
+
+/// A directive that answers for all types of its names, although it only has addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HiddenTypes {
+    /// The properties that it needs to pass other types on. Empty if it cannot do that.
+    pub missing: Vec<&'static str>,
+}
+
+/// A local name in the CNAME chain of a forwarded answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bypassed {
+    /// The name.
+    pub name: String,
+    /// The values that a query for the name itself gets.
+    pub values: Vec<String>,
+}
+
+/// A name in a zone whose existence changes the answer for another (RFC 4592 §2.2).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeeperName {
+    /// The name that has records.
+    pub name: String,
+    /// The wildcard that would answer otherwise.
+    pub wildcard: Option<String>,
 }
 
 /// Why the objects of a Kubernetes cluster are not followed.

@@ -1,5 +1,6 @@
 //! The cause of an answer, and its sentences.
 
+mod split;
 mod zone;
 
 use crate::Facts;
@@ -36,7 +37,8 @@ pub fn judge(facts: &Facts) -> (Finding, Vec<Near>) {
     let found = facts
         .before_names()
         .or_else(|| facts.in_zone())
-        .or_else(|| facts.known())
+        .or_else(|| Some(facts.with_hidden_types(facts.known()?)))
+        .or_else(|| facts.public_alias())
         .or_else(|| facts.almost_known())
         .unwrap_or_else(|| facts.unknown());
     let near = facts.near(found.cause);
@@ -71,13 +73,12 @@ impl Facts {
     /// What ends a question before anybody looks for its name.
     fn before_names(&self) -> Option<Finding> {
         let name = &self.name;
-        let code = self.code();
         if self.block.is_none() {
             let title = format!("No server block is for {name}.");
             let remedy = "Add a block for it, or for \".\".";
             return Some(Finding::new("no_block", title, self.effect()).or(remedy));
         }
-        if matches!(&*self.rtype, "AXFR" | "IXFR") && code == Some("REFUSED") {
+        if matches!(&*self.rtype, "AXFR" | "IXFR") && self.decider.is_none() {
             let title = format!("{name} is not transferred.");
             return Some(Finding::new("transfer", title, self.effect()));
         }
@@ -299,9 +300,12 @@ impl Facts {
     fn asked_upstream(&self) -> Finding {
         let name = &self.name;
         if let Heard::Response { code, .. } = &self.heard {
-            let text = match &**code {
-                "NOERROR" | "NXDOMAIN" => "An upstream says so.",
-                _ => "No upstream has an answer.",
+            let text = match (&self.forward_failure, &**code) {
+                (Some(failure), _) => {
+                    format!("No upstream has an answer: {failure}. {}", self.effect())
+                }
+                (None, "NOERROR" | "NXDOMAIN") => "An upstream says so.".to_owned(),
+                (None, code) => format!("An upstream answered {code}."),
             };
             return Finding::new("forwarded", self.answer_title(), text);
         }

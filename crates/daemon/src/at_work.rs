@@ -1,6 +1,7 @@
 //! The configuration in effect, as people are told of it.
 
-mod scope;
+mod problems;
+mod rewrites;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,12 +10,13 @@ use std::time::{Duration, SystemTime};
 use arc_swap::{ArcSwap, Guard};
 use portolan_config::{Located, Position, Required, ServerBlock};
 use portolan_forward::Resolver;
+use portolan_problems::{Problem, Reporter};
 use portolan_proto::{Name, Opcode, Rtype};
 use portolan_server::{Block, LocalLayer};
 use portolan_table::LayerId;
 use tokio::time::timeout;
 
-use self::scope::Scope;
+use self::rewrites::NameRewrites;
 use crate::source::{Engine, Shown, Tellers};
 use crate::translate;
 use crate::turnover::now;
@@ -22,7 +24,10 @@ use crate::zones_at_work::{ZoneAtWork, ZonesAtWork};
 
 /// The configuration in effect. Clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct AtWork(Arc<ArcSwap<Layout>>);
+pub(crate) struct AtWork {
+    layout: Arc<ArcSwap<Layout>>,
+    reporter: Arc<Reporter>,
+}
 
 /// What is at work.
 #[derive(Default)]
@@ -41,8 +46,12 @@ pub(crate) struct Layout {
 pub(crate) struct BlockAtWork {
     /// What answers its queries, for each listener.
     at_work: Vec<Arc<Block>>,
-    /// The queries that it is for.
-    scope: Scope,
+    /// Its rules that change the query name.
+    rewrites: Option<NameRewrites>,
+    /// Names in its configuration at or below which queries may take another path than above.
+    boundaries: BTreeSet<Name>,
+    /// Its parts that no query reaches.
+    problems: Vec<Problem>,
     /// Its first zone.
     pub(crate) zone: Name,
     /// Where it is written.
@@ -75,7 +84,9 @@ impl AtWork {
         // The name of a container is its id, which tells people nothing.
         let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
         let host = address.filter(|_| is_id).unwrap_or(name);
-        self.0.store(Arc::new(Layout {
+        let problems = blocks.iter().flat_map(|block| &block.problems);
+        problems::replace(&self.reporter, &problems);
+        self.layout.store(Arc::new(Layout {
             blocks,
             sources,
             loaded: Some(now()),
@@ -85,7 +96,7 @@ impl AtWork {
 
     /// What is at work.
     pub(crate) fn load(&self) -> Guard<Arc<Layout>> {
-        self.0.load()
+        self.layout.load()
     }
 }
 
@@ -96,12 +107,6 @@ impl Layout {
     pub(crate) fn block(&self, at_work: &Arc<Block>) -> Option<&BlockAtWork> {
         let is_it = |block: &&BlockAtWork| block.at_work.iter().any(|it| Arc::ptr_eq(it, at_work));
         self.blocks.iter().find(is_it)
-    }
-
-    /// Whether some query for a name may come to a server block.
-    pub(crate) fn is_asked(&self, block: &BlockAtWork, name: &Name) -> bool {
-        let all = self.blocks.iter().map(|block| &block.scope);
-        block.scope.has(name, all)
     }
 
     /// The directive that a layer is of.
@@ -167,6 +172,9 @@ fn engines(tellers: &Tellers) -> &[Engine] {
 /// How long people wait for a word of the task that follows an engine.
 const PATIENCE: Duration = Duration::from_millis(200);
 
+/// A label in wire form that no source is expected to use.
+const UNUSED_LABEL: &[u8] = b"\x0f_portolan-probe";
+
 // === impl BlockAtWork ===
 
 impl BlockAtWork {
@@ -178,7 +186,11 @@ impl BlockAtWork {
         resolver: Option<Resolver>,
         at_work: Vec<Arc<Block>>,
     ) -> Self {
-        let stages = block.stages().into_iter();
+        let stages = block.stages();
+        let rewrites = NameRewrites::of(block);
+        let pools = block.pool.iter().flat_map(|pool| &pool.names);
+        let layer_zones = layers.iter().flat_map(|layer| &layer.zones);
+        let names = block.zones().chain(pools).chain(layer_zones).cloned();
         let first = block.keys.first();
         let zone = first.and_then(|key| key.value.zones.first());
         let host = block.docker_cluster.as_ref().map(|it| &it.value.host);
@@ -186,10 +198,15 @@ impl BlockAtWork {
         Self {
             at_work,
             resolver,
-            scope: Scope::of(block),
+            boundaries: names
+                .chain(rewrites.iter().flat_map(NameRewrites::targets))
+                .collect(),
+            rewrites,
+            problems: problems::of_block(block, &stages),
             zone: zone.cloned().unwrap_or_else(Name::root),
             written: first.map_or_else(String::new, |key: &Located<_>| written(&key.position)),
             stages: stages
+                .iter()
                 .map(|stage| (stage.name, written(&stage.position)))
                 .collect(),
             layers: layers.to_vec(),
@@ -209,6 +226,43 @@ impl BlockAtWork {
                 (tsig.zones.clone(), types)
             }),
         }
+    }
+
+    /// Returns the running block of one listener. Those of the others have the same stages.
+    pub(crate) fn running(&self) -> Option<&Block> {
+        self.at_work.first().map(|block| &**block)
+    }
+
+    /// Returns whether some query makes the stages of the block look up a name. If the rules of
+    /// `rewrite` cannot be reversed, that is assumed.
+    pub(crate) fn is_asked(&self, name: &Name, qtype: Rtype) -> bool {
+        let routed = |qname: &Name| self.at_work.iter().find(|it| it.is_routed(qname, qtype));
+        let Some(rewrites) = &self.rewrites else {
+            return routed(name).is_some();
+        };
+        let leads_here =
+            |qname: &Name| routed(qname).is_some_and(|it| it.rewritten(qname, qtype) == *name);
+        let sources = rewrites.sources(name);
+        leads_here(name) || sources.is_none_or(|sources| sources.iter().any(leads_here))
+    }
+
+    /// Returns query names that together take every path on which an owner name can match: the
+    /// name itself, and for a wildcard some of the names that it covers.
+    pub(crate) fn samples(&self, owner: &Name) -> Vec<Name> {
+        let mut samples = vec![owner.clone()];
+        let Some(parent) = owner.parent().filter(|_| owner.is_wildcard()) else {
+            return samples;
+        };
+        let child = |name: &Name| Name::from_wire(&[UNUSED_LABEL, name.as_wire()].concat()).ok();
+        samples.extend(child(&parent).and_then(|name| child(&name)));
+        let served = self.zones.served.now();
+        let apexes = served.iter().map(|(apex, _)| apex);
+        for name in self.boundaries.iter().chain(apexes) {
+            if name.is_within(&parent) && *name != parent {
+                samples.extend(child(name).into_iter().chain([name.clone()]));
+            }
+        }
+        samples
     }
 
     /// Whether a question has to be signed.

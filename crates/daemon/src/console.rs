@@ -26,6 +26,7 @@ mod search;
 mod series;
 mod signing;
 mod sources;
+mod split;
 mod steps;
 mod traffic;
 mod upstreams;

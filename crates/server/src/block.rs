@@ -356,6 +356,18 @@ impl Block {
         found.map(|(_, block)| Arc::clone(block))
     }
 
+    /// Returns whether the listener routes queries for a name to this block, for at least some
+    /// clients. The view of another block may or may not match, so it takes no name away.
+    pub fn is_routed(&self, name: &Name, qtype: Rtype) -> bool {
+        // The routing is gone only while a reload replaces it.
+        let Some(routes) = self.neighbors.get().and_then(Weak::upgrade) else {
+            return true;
+        };
+        let is_self = |block: &Self| std::ptr::eq(block, self);
+        let takes = |block: &Self| is_self(block) || block.view().is_open();
+        closest(&routes, &name.into(), qtype, takes).is_some_and(|(_, block)| is_self(block))
+    }
+
     /// Whether names are resolved elsewhere, too.
     pub(crate) fn recursion_available(&self) -> bool {
         self.parts.resolver.is_some()

@@ -8,6 +8,7 @@
 mod answers;
 mod copies;
 mod local;
+mod probe;
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use portolan_forward::Outlook;
 use portolan_forward::Peeked;
 use portolan_proto::Class;
+use portolan_proto::Ede;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -40,6 +42,7 @@ use crate::pipeline;
 use crate::received::Received;
 use crate::received::Shared;
 use crate::rotation::Rotation;
+use crate::stages;
 
 use copies::Copies;
 use copies::Notes;
@@ -92,8 +95,12 @@ pub struct Trace {
     pub is_special: bool,
     /// Who is asked, if anybody is.
     pub outlook: Option<Outlook>,
-    /// The query, while it waits for upstreams.
-    pending: Option<Box<Pending>>,
+    /// The index of the `forward` directive that covers the name, whether it is reached or not.
+    pub stanza: Option<usize>,
+    /// Whether `forward` refuses the client because of `allow_from`.
+    pub is_client_refused: bool,
+    /// The query, while it waits for upstreams, and where its failure is recorded.
+    pending: Option<(Box<Pending>, Notes)>,
 }
 
 /// What a client gets.
@@ -120,7 +127,7 @@ impl Trace {
 
     /// The same once the upstreams have been asked.
     pub(crate) async fn resolve(mut self) -> Self {
-        let Some(pending) = self.pending.take() else {
+        let Some((pending, notes)) = self.pending.take() else {
             return self;
         };
         let mut out = Vec::new();
@@ -128,6 +135,7 @@ impl Trace {
             .finish(&shared(&Arc::default()), None, &mut out)
             .await;
         self.ending = ending(out);
+        self.error = notes.failure();
         self
     }
 }
@@ -195,6 +203,8 @@ fn trace_over(
         kept: None,
         is_special: false,
         outlook: None,
+        stanza: None,
+        is_client_refused: false,
         pending: None,
     };
     let (Some((_, block)), Ok(query)) = (found, &read) else {
@@ -209,14 +219,22 @@ fn trace_over(
         &shared, &snapshot, block, query, &received, &mut out, &mut None,
     ) {
         Ok(outcome) => trace.decided(outcome, out),
-        Err(pending) => trace.waits(pending, &copies, &shared),
+        Err(pending) => trace.waits(pending, &copies, &notes, &shared),
     }
     trace.notes = notes.take();
     if let Some(asked) = notes.asked() {
         (trace.asked, trace.asked_type) = asked;
     }
     trace.local = LocalWord::about(&trace.asked, trace.asked_type, block.local(), &snapshot);
+    trace.stanza = stanza(block, &trace.asked, trace.asked_type);
     trace
+}
+
+/// Returns the index of the first `forward` directive that covers a name.
+fn stanza(block: &Block, name: &Name, qtype: Rtype) -> Option<usize> {
+    let message = query(name, qtype);
+    let question = stages::question(block, &Query::read(&message).ok()?, Transport::Udp);
+    Some(block.resolver()?.outlook(&question)?.stanza)
 }
 
 impl Trace {
@@ -224,6 +242,8 @@ impl Trace {
     fn decided(&mut self, outcome: Outcome, out: Vec<u8>) {
         self.plugin = outcome.plugin;
         self.error = outcome.error.map(Into::into);
+        let is_prohibited = outcome.ede.is_some_and(|(ede, _)| ede == Ede::PROHIBITED);
+        self.is_client_refused = is_prohibited && outcome.plugin == "forward";
         if outcome.rcode.is_some() {
             self.ending = ending(out);
         }
@@ -232,7 +252,7 @@ impl Trace {
     }
 
     /// Notes a query that waits: for upstreams, unless an answer of theirs is kept.
-    fn waits(&mut self, pending: Box<Pending>, copies: &Copies, shared: &Shared) {
+    fn waits(&mut self, pending: Box<Pending>, copies: &Copies, notes: &Notes, shared: &Shared) {
         self.plugin = pending.plugin();
         let original = copies.original(pending.block());
         let resolver = original.and_then(|block| block.resolver());
@@ -249,7 +269,7 @@ impl Trace {
         if let Some(answer) = special.or(kept) {
             let (result, mut out) = (Ok(answer), Vec::new());
             match pending.lead_on(shared, &result, &mut out) {
-                Some(Some(next)) => return self.waits(next, copies, shared),
+                Some(Some(next)) => return self.waits(next, copies, notes, shared),
                 Some(None) => {}
                 None => pending.respond(shared, result, now(), None, &mut out),
             }
@@ -258,7 +278,7 @@ impl Trace {
         }
         self.outlook = resolver.outlook(&question);
         self.ending = Ending::Upstreams;
-        self.pending = Some(pending);
+        self.pending = Some((pending, notes.clone()));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::Finding;
 use super::kind;
+use crate::DeeperName;
 use crate::Facts;
 use crate::Heard;
 use crate::Known;
@@ -38,6 +39,13 @@ impl Facts {
         if self.known != Known::Nothing {
             return None;
         }
+        if let Some(deeper) = self
+            .deeper_name
+            .as_ref()
+            .filter(|_| self.suspects.is_empty())
+        {
+            return Some(self.blocked_by(zone, deeper));
+        }
         if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
             let text = format!("{subject} does not have it. {effect}");
             let denied = Finding::new("not_in_zone", self.answer_title(), text);
@@ -57,6 +65,26 @@ impl Facts {
             false => format!("{subject} says so. {effect}"),
         };
         Some(Finding::new("zone", self.zone_title(zone), text).despite_file(zone))
+    }
+
+    /// Explains a denial that is caused by another name of the zone.
+    fn blocked_by(&self, zone: &ZoneFacts, deeper: &DeeperName) -> Finding {
+        let (name, other, subject) = (&self.name, &deeper.name, capital(&zone.phrase()));
+        let (title, effect) = (self.answer_title(), self.effect());
+        let Some(wildcard) = &deeper.wildcard else {
+            let text = format!(
+                "{subject} has no records for it. The name exists only because {other} is below \
+                 it. {effect}"
+            );
+            return Finding::new("deeper_name", title, text);
+        };
+        let text = format!(
+            "{subject} contains {other}, so the wildcard {wildcard} does not cover {name} \
+             (RFC 4592). {effect}"
+        );
+        Finding::new("deeper_name", title, text).or(format!(
+            "Add {name} to the label or the file that has {wildcard}."
+        ))
     }
 
     /// Why a zone does not take what somebody says.

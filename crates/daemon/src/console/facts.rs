@@ -7,7 +7,7 @@ use portolan_console::{
     ZoneFacts,
 };
 use portolan_docker::{Reason, Witness};
-use portolan_proto::{Name, Rcode, Rtype};
+use portolan_proto::{Name, Rtype};
 use portolan_server::{Ending, Fallthrough, Inquiry, LocalEnd, Trace};
 use portolan_table::{Explanation, Figures, LayerId, Source, Survey};
 
@@ -18,7 +18,7 @@ use super::records::shown;
 use super::search::around;
 use super::upstreams::failure;
 use super::witnesses::Witnesses;
-use super::{Shared, kubernetes, plain, since, zones};
+use super::{Shared, kubernetes, plain, since, split, zones};
 use crate::at_work::{BlockAtWork, Layout};
 
 /// What was gathered about a question.
@@ -143,10 +143,9 @@ impl Gathering<'_> {
             name: name.to_owned(),
             written: self.block.and_then(|block| block.place(name)),
         };
-        let is_refused = trace.plugin == "forward" && trace.rcode() == Some(Rcode::REFUSED);
         let known = self.known();
         let outlook = trace.outlook.as_ref();
-        let stanza = outlook.map_or(0, |outlook| outlook.stanza);
+        let stanza = outlook.map(|it| it.stanza).or(trace.stanza).unwrap_or(0);
         let upstreams = outlook.into_iter().flat_map(|outlook| &outlook.upstreams);
         Facts {
             name: plain(&self.inquiry.qname),
@@ -176,7 +175,10 @@ impl Gathering<'_> {
             },
             unread: self.witnesses.unread(self.block),
             known,
-            is_refused,
+            is_refused: trace.is_client_refused,
+            forward_failure: outlook.and(trace.error.clone()),
+            hidden_types: self.block.and_then(|it| split::hidden_types(it, trace)),
+            bypassed: split::bypassed(&self.shared.server, self.inquiry, trace),
             is_special: trace.is_special,
             kept: trace.kept.as_ref().map(|kept| Kept {
                 remaining: kept.remaining,
@@ -234,6 +236,10 @@ impl Gathering<'_> {
             .map(|it| it.value.trim_end_matches('.').to_owned())
             .collect();
         facts.zone = Some(zone);
+        if answers.is_empty() {
+            let zone = self.block.and_then(|it| it.zones.around(&self.trace.asked));
+            facts.deeper_name = zone.and_then(|it| zones::deeper_name(&it, &self.trace.asked));
+        }
         let Some(first) = heard.first() else {
             let hidden = hidden.find(|held| held.reason != Some("earlier_stage"));
             facts.hidden_by_zone = hidden.map(|held| held.owner.clone());

@@ -5,8 +5,9 @@ use portolan_proto::Name;
 use portolan_server::Trace;
 use portolan_table::Explanation;
 
+use super::Shared;
+use super::hidden::Rows;
 use super::owner::owner;
-use super::{Shared, hidden};
 use crate::at_work::BlockAtWork;
 
 /// A row of the table, and whose it is.
@@ -32,11 +33,16 @@ pub(super) async fn held(
     let all = async |name: &Name| -> Vec<Held> {
         let rows = shared.builder.explain(name.clone()).await;
         let rows = rows.unwrap_or_default();
+        let of_name = Rows {
+            snapshot: &shared.server.table().load_full(),
+            owner: name,
+            all: &rows,
+        };
         rows.iter()
             .map(|row| Held {
                 name: name.clone(),
                 owner: owner(&row.source, host),
-                reason: block.and_then(|block| hidden::in_block(block, name, row, &rows)),
+                reason: block.and_then(|block| of_name.for_query(block, &trace.asked, row)),
                 row: row.clone(),
             })
             .collect()

@@ -1,66 +1,149 @@
-//! Why a row of the table is not answered.
+//! Why a record is not answered. The routing and the stages that serve queries decide that.
 
 use portolan_console::ZoneState;
-use portolan_proto::{Name, Rdata, Rtype};
-use portolan_server::LocalLayer;
-use portolan_table::{Explanation, Reason};
+use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
+use portolan_table::{Explanation, Reason, Snapshot};
 use portolan_zone::Zone;
 
 use super::zones::state_at;
 use crate::at_work::{BlockAtWork, Layout};
+use crate::zones_at_work::ZoneAtWork;
 
-/// Why no server block answers with a row. `all` are the rows of its name.
-pub(super) fn everywhere(
-    layout: &Layout,
-    name: &Name,
-    row: &Explanation,
-    all: &[Explanation],
-) -> Option<&'static str> {
-    let mut reason = in_layer(row);
-    for block in layout.blocks.iter().filter(|block| block.has(row.layer)) {
-        // A rewritten query stays in its block, and a zone goes to secondaries as a whole.
-        let is_asked = layout.is_asked(block, name)
-            || block.place("rewrite").is_some()
-            || block.zones.around(name).is_some();
-        reason = match is_asked {
-            true => Some(in_block(block, name, row, all)?),
-            false => reason.or(Some("not_asked")),
-        };
-    }
-    reason
+const NOT_ASKED: &str = "not_asked";
+pub(super) const EARLIER_STAGE: &str = "earlier_stage";
+
+/// The rows of one name in the record table.
+#[derive(Clone, Copy)]
+pub(super) struct Rows<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) owner: &'a Name,
+    pub(super) all: &'a [Explanation],
 }
 
-/// Why a server block that has the layer of a row does not answer with it.
-pub(super) fn in_block(
-    block: &BlockAtWork,
-    name: &Name,
-    row: &Explanation,
-    all: &[Explanation],
+// === impl Rows ===
+
+impl Rows<'_> {
+    /// Returns why no server block answers with a row.
+    pub(super) fn everywhere(self, layout: &Layout, row: &Explanation) -> Option<&'static str> {
+        let mut blocks = layout
+            .blocks
+            .iter()
+            .filter(|it| it.has(row.layer))
+            .peekable();
+        if row.hidden.is_some() || blocks.peek().is_none() {
+            return in_layer(row);
+        }
+        combined(blocks.map(|block| {
+            let reason = |qname: &Name| self.for_query(block, qname, row);
+            for_any_query(block, self.owner, row.rdata.rtype(), reason)
+        }))
+    }
+
+    /// Returns why a block that looks up `qname` does not answer with a row. `qname` is the owner,
+    /// or a name below it if it is a wildcard.
+    pub(super) fn for_query(
+        self,
+        block: &BlockAtWork,
+        qname: &Name,
+        row: &Explanation,
+    ) -> Option<&'static str> {
+        let rtype = row.rdata.rtype();
+        let running = block.running()?;
+        if row.hidden.is_some() || !block.has(row.layer) {
+            return in_layer(row);
+        }
+        if !running.searches(row.layer, qname, rtype) {
+            return Some(NOT_ASKED);
+        }
+        if running.intercepts(qname, rtype) {
+            return Some(EARLIER_STAGE);
+        }
+        let is_owner = qname == self.owner;
+        if let Some(zone) = block.zones.around(qname)
+            && (is_owner || running.answers_from_zone(qname, rtype))
+        {
+            return self.in_zone(block, &zone, row);
+        }
+        let is_served = match running.local_answer(self.snapshot, qname, rtype) {
+            // The snapshot may be a moment older or newer than the rows.
+            answer if is_owner => answer.is_none_or(|(layer, _)| layer == row.layer),
+            Some((layer, set)) => layer == row.layer && contains(set, &row.rdata),
+            None => false,
+        };
+        (!is_served).then_some(EARLIER_STAGE)
+    }
+
+    /// Returns why a zone, which has merged the rows of its names, does not contain a row.
+    fn in_zone(
+        self,
+        block: &BlockAtWork,
+        zone: &ZoneAtWork,
+        row: &Explanation,
+    ) -> Option<&'static str> {
+        let Ok(content) = &zone.content else {
+            return Some("zone_missing");
+        };
+        let layers = block.layers.iter().take_while(|it| it.layer != row.layer);
+        let mut earlier = layers.flat_map(|it| self.all.iter().filter(|row| row.layer == it.layer));
+        match state_at(zone, self.owner) {
+            ZoneState::Delegated(_) => Some("delegated"),
+            ZoneState::Signed => Some("signed_zone"),
+            _ if has(content, self.owner, &row.rdata) => None,
+            _ if earlier.any(|other| has(content, self.owner, &other.rdata)) => Some(EARLIER_STAGE),
+            _ => Some("zone_data"),
+        }
+    }
+}
+
+/// Returns why none of `blocks` answers with an RRset that their zone at `apex` contains.
+pub(super) fn of_zone_record(
+    blocks: &[&BlockAtWork],
+    apex: &Name,
+    owner: &Name,
+    rtype: Rtype,
 ) -> Option<&'static str> {
-    if row.hidden.is_some() {
-        return in_layer(row);
+    // A delegation belongs to the parent zone, wherever queries for the child go.
+    if matches!(rtype, Rtype::NS | Rtype::DS) && owner != apex {
+        return None;
     }
-    let is_asked = |layer: &LocalLayer| {
-        layer.zones.iter().any(|zone| name.is_within(zone))
-            || layer.is_hosts && row.rdata.rtype() == Rtype::PTR
-    };
-    let layers = block.layers.iter().take_while(|it| it.layer != row.layer);
-    let mut earlier = layers
-        .filter(|layer| is_asked(layer))
-        .flat_map(|layer| all.iter().filter(|other| other.layer == layer.layer));
-    let Some(zone) = block.zones.around(name) else {
-        return earlier.next().map(|_| "earlier_stage");
-    };
-    let Ok(content) = &zone.content else {
-        return Some("zone_missing");
-    };
-    match state_at(&zone, name) {
-        ZoneState::Delegated(_) => Some("delegated"),
-        ZoneState::Signed => Some("signed_zone"),
-        _ if has(content, name, &row.rdata) => None,
-        _ if earlier.any(|other| has(content, name, &other.rdata)) => Some("earlier_stage"),
-        _ => Some("zone_data"),
+    combined(blocks.iter().map(|block| {
+        for_any_query(block, owner, rtype, |qname| {
+            if block.running()?.intercepts(qname, rtype) {
+                return Some(EARLIER_STAGE);
+            }
+            (block.zones.served.now().apex_of(qname) != Some(apex)).then_some("zone_data")
+        })
+    }))
+}
+
+/// Returns why a block answers no query with a record, given the reason for one query name.
+fn for_any_query(
+    block: &BlockAtWork,
+    owner: &Name,
+    rtype: Rtype,
+    reason: impl Fn(&Name) -> Option<&'static str>,
+) -> Option<&'static str> {
+    // A zone goes to secondaries as a whole.
+    let is_transferred =
+        |qname: &Name| block.place("transfer").is_some() && block.zones.around(qname).is_some();
+    combined(block.samples(owner).iter().map(|qname| {
+        match block.is_asked(qname, rtype) || is_transferred(qname) {
+            true => reason(qname),
+            false => Some(NOT_ASKED),
+        }
+    }))
+}
+
+/// Returns `None` if any of the reasons is, and otherwise the most specific one.
+fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'static str> {
+    let mut combined = NOT_ASKED;
+    for reason in reasons {
+        let reason = reason?;
+        if combined == NOT_ASKED {
+            combined = reason;
+        }
     }
+    Some(combined)
 }
 
 /// Why a row is hidden by others of its own layer.
@@ -78,8 +161,11 @@ fn in_layer(row: &Explanation) -> Option<&'static str> {
 
 /// Whether a zone has a record.
 fn has(zone: &Zone, name: &Name, value: &Rdata) -> bool {
+    contains(zone.rrset(name, value.rtype()), value)
+}
+
+fn contains(set: Option<RrsetRef<'_>>, value: &Rdata) -> bool {
     let mut wire = Vec::new();
     value.write_to(&mut wire);
-    let set = zone.rrset(name, value.rtype());
     set.is_some_and(|set| set.rdata().any(|other| other == wire))
 }

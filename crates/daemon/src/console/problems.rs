@@ -3,6 +3,7 @@
 use portolan_console::{Problem, Step};
 use portolan_problems::{Active, Severity};
 use portolan_proto::Name;
+use portolan_server::Trace;
 
 use super::stamp;
 
@@ -11,28 +12,35 @@ pub(super) fn all() -> Vec<Problem> {
     portolan_problems::active().into_iter().map(shown).collect()
 }
 
-/// Returns the problems that can affect a query for `name` that takes these steps.
-pub(super) fn affecting(name: &Name, steps: &[Step]) -> Vec<Problem> {
+/// Returns the problems that can affect a query for `qname` that takes these steps.
+pub(super) fn affecting(qname: &Name, trace: &Trace, steps: &[Step]) -> Vec<Problem> {
+    let mut names = vec![qname, &trace.asked];
+    names.extend(&trace.local.aliases);
+    let reached = steps
+        .iter()
+        .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
+    let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
+    // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
+    if trace.outlook.is_some() || trace.kept.as_ref().is_some_and(|kept| kept.is_failure) {
+        reached.push("forward");
+    }
     let active = portolan_problems::active().into_iter();
-    let related = active.filter(|active| affects(&active.problem, name, steps));
+    let related = active.filter(|active| affects(&active.problem, &names, &reached));
     Problem::abridged(related.map(shown).collect())
 }
 
-fn affects(problem: &portolan_problems::Problem, name: &Name, steps: &[Step]) -> bool {
-    let is_reached = problem.plugin.map(|plugin| {
-        let mut steps = steps.iter();
-        steps.any(|it| it.step == plugin && !matches!(&*it.result, "skipped" | "not_reached"))
-    });
-    let is_within = problem.zone.as_ref().map(|zone| {
-        let zone = format!("{zone}.").parse::<Name>();
-        zone.is_ok_and(|zone| name.is_within(&zone))
-    });
-    match (is_reached, is_within) {
-        (None, None) => false,
+/// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
+fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&str]) -> bool {
+    let is_reached = problem.plugin.is_some_and(|it| reached.contains(&it));
+    let Some(zone) = &problem.zone else {
         // A notice is about one item, which is unrelated to most names.
-        (Some(is_reached), None) => is_reached && problem.kind.severity <= Severity::Warning,
-        (is_reached, Some(is_within)) => is_within && is_reached != Some(false),
-    }
+        return is_reached && problem.kind.severity <= Severity::Warning;
+    };
+    let zone = format!("{}.", zone.strip_prefix("*.").unwrap_or(zone)).parse::<Name>();
+    let is_within = zone.is_ok_and(|zone| names.iter().any(|name| name.is_within(&zone)));
+    // Directives such as `publish` and `transfer` are never a step. A source of names matters also
+    // where it is not reached, because the problem may be the reason for that.
+    is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
 }
 
 fn shown(Active { problem, since }: Active) -> Problem {
@@ -44,5 +52,39 @@ fn shown(Active { problem, since }: Active) -> Problem {
         text: problem.detail,
         remedy: problem.remedy,
         since: Some(stamp(since)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_problems::{Kind, Problem};
+
+    use super::*;
+
+    const KIND: Kind = Kind {
+        severity: Severity::Warning,
+        code: "test",
+    };
+
+    #[test]
+    fn a_problem_is_related_by_its_directive_or_by_its_zone() {
+        let name: Name = "a.example.org".parse().unwrap();
+        for (plugin, zone, expected) in [
+            ("hosts", None, true),
+            ("forward", None, false),
+            ("forward", Some("example.org"), false),
+            ("publish", None, false),
+            ("publish", Some("a.example.org"), true),
+            ("transfer", Some("."), true),
+            ("pool", Some("*.example.org"), true),
+            ("hosts", Some("example.net"), false),
+        ] {
+            let mut problem = Problem::new(KIND, "", "").with_plugin(plugin);
+            if let Some(zone) = zone {
+                problem = problem.with_zone(&zone);
+            }
+            let found = affects(&problem, &[&name], &["hosts"]);
+            assert_eq!(found, expected, "{plugin} {zone:?}");
+        }
     }
 }

@@ -4,14 +4,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_console::{Filter, List, Owner, Records, Row};
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Explanation, Survey};
+use portolan_table::{Explanation, Snapshot, Survey};
 use portolan_telemetry::admin::{Request, Response};
 
+use super::hidden::Rows;
 use super::owner::owner;
 use super::routes::json;
 use super::search::Search;
 use super::zone_records::ZoneRecords;
-use super::{Console, hidden, parameters};
+use super::{Console, parameters};
 use crate::at_work::Layout;
 
 // === impl Console ===
@@ -55,9 +56,11 @@ impl Console {
         let Some(survey) = self.0.builder.survey().await else {
             return Records::new(&filter).finish();
         };
+        let snapshot = self.0.server.table().load_full();
         // It takes tens of milliseconds among a hundred thousand names: the other endpoints
         // do not wait for that.
-        let page = tokio::task::spawn_blocking(move || page(&survey, &filter, &layout, &host));
+        let page =
+            tokio::task::spawn_blocking(move || page(&survey, &snapshot, &filter, &layout, &host));
         // It has no way to fail.
         let nothing = || Records::new(&Filter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())
@@ -65,9 +68,23 @@ impl Console {
 }
 
 /// The records of a survey and of the zones that a filter takes.
-fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<Row> {
+fn page(
+    survey: &Survey,
+    snapshot: &Snapshot,
+    filter: &Filter,
+    layout: &Layout,
+    host: &str,
+) -> List<Row> {
     let (mut records, mut search) = (Records::new(filter), Search::new(filter, survey, host));
     let mut taken = Vec::new();
+    let reason = |owner: &Name, row: &Explanation, all: &[Explanation]| {
+        Rows {
+            snapshot,
+            owner,
+            all,
+        }
+        .everywhere(layout, row)
+    };
     survey.for_each(|wire, rows| {
         search.judge(wire, rows, &mut taken);
         let name = || Name::from_wire(wire).unwrap_or_else(|_| Name::root());
@@ -76,8 +93,7 @@ fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<R
         {
             let (name, all) = (name(), rows.explain());
             for (is_taken, row) in taken.iter_mut().zip(&all) {
-                *is_taken &=
-                    hidden::everywhere(layout, &name, row, &all).is_some() == (state == "hidden");
+                *is_taken = *is_taken && reason(&name, row, &all).is_some() == (state == "hidden");
             }
         }
         let count = taken.iter().filter(|is_taken| **is_taken).count();
@@ -85,7 +101,7 @@ fn page(survey: &Survey, filter: &Filter, layout: &Layout, host: &str) -> List<R
             let (name, all) = (name(), rows.explain());
             let wanted = all.iter().zip(&taken).filter(|(_, is_taken)| **is_taken);
             let wanted = wanted.map(|(row, _)| {
-                let reason = hidden::everywhere(layout, &name, row, &all);
+                let reason = reason(&name, row, &all);
                 let owner = owner(&row.source, host);
                 row_of(&name, row, layout.plugin(row.layer), reason, owner)
             });

@@ -16,6 +16,20 @@ use crate::zones_at_work::has_zones;
 /// What a directive says: the result, and what there is to say about it.
 type Said = (&'static str, String);
 
+/// The part of the trace that tells what a directive did.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Layers,
+    Zones,
+    Signing,
+    Cache,
+    Forward,
+    Dns64,
+    Last,
+    /// A guard or a stage with a note in the trace, or a directive that takes no step.
+    Other,
+}
+
 /// The directives of the block that is asked, in their order, and what each says.
 pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
     let block = trace.block.as_ref();
@@ -37,61 +51,74 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
     let mut stanza = 0;
     // Those behind the one that decides are not asked.
     let mut is_over = false;
+    // All layers are searched before one of them decides about an unknown name.
+    let mut is_answered = false;
     for (name, written) in &block.stages {
-        let said = match *name {
-            "hosts" | "pool" | "docker-cluster" | "traefik-externals" => {
-                local(gathered, trace, block, name, is_over)
-            }
-            "k8s_gateway" if steps.last().is_none_or(|step| step.step != *name) => {
-                let (result, text) = local(gathered, trace, block, name, is_over);
+        let is_repeated = steps.last().is_some_and(|step| step.step == *name);
+        let kind = Kind::of(block, name);
+        let said = match kind {
+            Kind::Layers if !is_repeated => {
+                let (result, text) = local(gathered, trace, block, name, is_answered);
                 match &gathered.facts.zone {
                     Some(zone) if zone.directive.name == *name => ("answers", text),
                     _ => (result, text),
                 }
             }
-            _ if has_zones(name) && *name != "k8s_gateway" => {
-                zone(gathered, trace, written, is_over)
-            }
-            "dnssec" => ("passes", gathered.facts.signing_step()),
-            "cache" => cache(trace, is_over),
-            "forward" => {
+            Kind::Zones => zone(gathered, trace, written, is_answered),
+            Kind::Signing => ("passes", gathered.facts.signing_step()),
+            Kind::Cache => cache(trace, is_over),
+            Kind::Forward => {
                 stanza += 1;
                 forward(trace, stanza - 1, is_over)
             }
-            "dns64" if gathered.facts.rtype == "AAAA" && trace.asked_type == Rtype::A => {
+            Kind::Dns64 if gathered.facts.rtype == "AAAA" && trace.asked_type == Rtype::A => {
                 ("passes", "asks for A, and translates".to_owned())
             }
             // All lines of such a directive are asked as one.
-            _ if let Some(step) = steps.last_mut().filter(|step| step.step == *name) => {
+            _ if let Some(step) = steps.last_mut().filter(|_| is_repeated) => {
                 step.written = step
                     .written
                     .take()
                     .map(|first| format!("{first}, {written}"));
                 continue;
             }
-            _ => match heard(trace, name) {
+            _ => match heard(trace, name, kind) {
                 Some(said) => said,
                 None if *name == trace.plugin => ("answers", String::new()),
-                None if *name == "whoami" => not_reached(),
+                None if kind == Kind::Last => not_reached(),
                 None => continue,
             },
         };
         is_over |= matches!(said.0, "answers" | "decides");
-        let rows = match *name {
-            "hosts" | "pool" | "k8s_gateway" | "docker-cluster" | "traefik-externals" => {
-                rows(gathered, trace, block, name)
-            }
-            _ => Vec::new(),
-        };
+        is_answered |= said.0 == "answers" || said.0 == "decides" && kind != Kind::Layers;
         steps.push(Step {
             step: (*name).to_owned(),
             result: said.0.to_owned(),
             text: said.1,
             written: pool_place(gathered, block, name).or_else(|| Some(written.clone())),
-            rows,
+            rows: rows(gathered, trace, block, name),
         });
     }
     steps
+}
+
+// === impl Kind ===
+
+impl Kind {
+    fn of(block: &BlockAtWork, directive: &str) -> Self {
+        match directive {
+            // It has no layer if the environment switches it off.
+            "traefik-externals" => Self::Layers,
+            _ if layers(block, directive).next().is_some() => Self::Layers,
+            _ if has_zones(directive) => Self::Zones,
+            "dnssec" => Self::Signing,
+            "cache" => Self::Cache,
+            "forward" => Self::Forward,
+            "dns64" => Self::Dns64,
+            "whoami" => Self::Last,
+            _ => Self::Other,
+        }
+    }
 }
 
 /// Where the pool is written that has the name, if the step is that of pools: all are one stage.
@@ -109,10 +136,10 @@ fn not_reached() -> Said {
 }
 
 /// What a guard or a stage has said that answers by itself.
-fn heard(trace: &Trace, name: &str) -> Option<Said> {
+fn heard(trace: &Trace, name: &str, kind: Kind) -> Option<Said> {
     let notes = trace.notes.iter().filter(|note| note.plugin == name);
     let note = notes.min_by_key(|note| note.word == Word::Passes)?;
-    if name == "whoami" {
+    if kind == Kind::Last {
         return Some(("answers", "takes all that comes so far".to_owned()));
     }
     Some(match &note.word {
@@ -220,9 +247,7 @@ fn cache(trace: &Trace, is_over: bool) -> Said {
             Some(seconds) => ("answers", format!("kept for {seconds} s more")),
             None => ("answers", "kept, though its time is up".to_owned()),
         },
-        None if trace.is_special || trace.plugin == "forward" && trace.outlook.is_none() => {
-            not_reached()
-        }
+        None if trace.is_special || trace.is_client_refused => not_reached(),
         None => ("passes", "not kept".to_owned()),
     }
 }
@@ -233,11 +258,14 @@ fn forward(trace: &Trace, number: usize, is_over: bool) -> Said {
         .outlook
         .as_ref()
         .filter(|outlook| outlook.stanza == number);
+    let is_own = trace.stanza == Some(number);
     match order {
         _ if is_over => not_reached(),
         Some(outlook) => ("answers", upstreams(&outlook.upstreams)),
-        None if trace.is_special => ("decides", "such names are not for upstreams".to_owned()),
-        None if trace.plugin == "forward" => ("decides", "not for this client".to_owned()),
+        None if is_own && trace.is_special => {
+            ("decides", "such names are not for upstreams".to_owned())
+        }
+        None if is_own && trace.is_client_refused => ("decides", "not for this client".to_owned()),
         None => ("skipped", "not asked about such names".to_owned()),
     }
 }

@@ -1,5 +1,6 @@
 //! The records that zones have of their own, for the list of all records.
 
+use std::cell::LazyCell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
@@ -8,13 +9,16 @@ use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_table::is_reverse;
 use portolan_zone::{Zone, value_text};
 
-use crate::at_work::Layout;
+use super::hidden::{self, EARLIER_STAGE};
+use crate::at_work::{BlockAtWork, Layout};
 
 /// The zones of all blocks at one time. One that several blocks serve alike is there once.
-pub(super) struct ZoneRecords(Vec<Listed>);
+pub(super) struct ZoneRecords<'l>(Vec<Listed<'l>>);
 
 /// A zone that is there.
-struct Listed {
+struct Listed<'l> {
+    /// The blocks that serve it.
+    blocks: Vec<&'l BlockAtWork>,
     /// The directive that it is of.
     plugin: &'static str,
     /// Where that is written, which tells views apart.
@@ -27,12 +31,13 @@ struct Listed {
 
 // === impl ZoneRecords ===
 
-impl ZoneRecords {
+impl<'l> ZoneRecords<'l> {
     /// The zones as they are now.
-    pub(super) fn of(layout: &Layout) -> Self {
+    pub(super) fn of(layout: &'l Layout) -> Self {
         let listed = layout.blocks.iter().flat_map(|block| {
-            block.zones.all().into_iter().filter_map(|zone| {
+            block.zones.all().into_iter().filter_map(move |zone| {
                 Some(Listed {
+                    blocks: vec![block],
                     plugin: zone.plugin,
                     written: block.zone_place(&zone),
                     own: zone.own?,
@@ -40,9 +45,15 @@ impl ZoneRecords {
                 })
             })
         });
-        let mut listed: Vec<Listed> = listed.collect();
+        let mut listed: Vec<Listed<'l>> = listed.collect();
         listed.sort_by_cached_key(Listed::identity);
-        listed.dedup_by_key(|zone| zone.identity());
+        listed.dedup_by(|later, first| {
+            let is_same = later.identity() == first.identity();
+            if is_same {
+                first.blocks.append(&mut later.blocks);
+            }
+            is_same
+        });
         Self(listed)
     }
 
@@ -69,7 +80,7 @@ impl ZoneRecords {
 
 // === impl Listed ===
 
-impl Listed {
+impl Listed<'_> {
     /// What is equal for equal zones.
     fn identity(&self) -> (Name, u64, u64) {
         (
@@ -101,9 +112,18 @@ impl Listed {
             {
                 continue;
             }
-            let (set, is_hidden) = self.standing(&name, set);
-            let state = if is_hidden { "hidden" } else { "served" };
-            if filter.state.as_ref().is_some_and(|wanted| wanted != state) {
+            let (set, is_replaced) = self.standing(&name, set);
+            // Most records are not on the page, and need no state.
+            let reason = LazyCell::new(|| match is_replaced {
+                true => Some(EARLIER_STAGE),
+                false => hidden::of_zone_record(&self.blocks, self.own.apex(), &name, rtype),
+            });
+            let state = || if reason.is_some() { "hidden" } else { "served" };
+            if filter
+                .state
+                .as_ref()
+                .is_some_and(|wanted| wanted != state())
+            {
                 continue;
             }
             let text = text.filter(|text| !name.to_string().contains(text));
@@ -117,8 +137,8 @@ impl Listed {
                 value: value_text(rtype, rdata),
                 ttl: set.ttl(),
                 stage: self.plugin.to_owned(),
-                state: state.to_owned(),
-                reason: is_hidden.then(|| "earlier_stage".to_owned()),
+                state: state().to_owned(),
+                reason: reason.map(str::to_owned),
                 owner: owner.clone(),
             };
             page.offer(name.as_wire(), taken().count(), || {

@@ -1,6 +1,6 @@
 //! The zones that are served, and what they make of a name.
 
-use portolan_console::{SourceItem, Told, ZoneFacts, ZoneState};
+use portolan_console::{DeeperName, SourceItem, Told, ZoneFacts, ZoneState};
 use portolan_proto::{Name, Rtype};
 use portolan_server::{Trace, Word};
 use portolan_zone::Absence;
@@ -73,6 +73,33 @@ pub(super) fn state_at(zone: &ZoneAtWork, name: &Name) -> ZoneState {
         None if has(&zone.apex, Rtype::RRSIG) => ZoneState::Signed,
         None => ZoneState::Open,
     }
+}
+
+/// Returns the name that makes `name` an empty non-terminal, or keeps a wildcard from matching it
+/// (RFC 4592 §2.2). This goes through the records of the zone.
+pub(super) fn deeper_name(zone: &ZoneAtWork, name: &Name) -> Option<DeeperName> {
+    let content = zone.content.as_ref().ok()?;
+    // In canonical order a name comes before those below it.
+    let first_within = |top: &Name| {
+        let mut owners = content.rrsets().map(|(owner, _)| owner);
+        owners.find(|owner| owner.is_within(top))
+    };
+    let own = first_within(name);
+    if own.as_ref() == Some(name) {
+        return None;
+    }
+    let path = std::iter::successors(Some(name.clone()), Name::parent);
+    let covered = path.take_while(|it| *it != zone.apex).find_map(|top| {
+        let wildcard = top.parent()?.wildcard_child()?;
+        let has = |rtype| content.rrset(&wildcard, rtype).is_some();
+        let exists = [Rtype::A, Rtype::AAAA, Rtype::CNAME].into_iter().any(has);
+        exists.then_some((top, wildcard))
+    });
+    let blocker = own.or_else(|| first_within(&covered.as_ref()?.0))?;
+    Some(DeeperName {
+        name: plain(&blocker),
+        wildcard: covered.map(|(_, wildcard)| plain(&wildcard)),
+    })
 }
 
 /// What there is to say of a zone and a name in it.

@@ -7,10 +7,13 @@ use std::sync::PoisonError;
 
 use portolan_forward::Resolver;
 use portolan_proto::Name;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
 use crate::Block;
 use crate::BlockParts;
+use crate::ErrorLog;
 use crate::Guard;
 use crate::Hooks;
 use crate::RefusedClients;
@@ -60,6 +63,8 @@ pub(super) struct Notes {
     said: Arc<Mutex<Vec<Note>>>,
     /// The question that the guards have passed on to the stages.
     asked: Arc<Mutex<Option<(Name, Rtype)>>>,
+    /// Why forwarding produced no answer.
+    failure: Arc<Mutex<Option<String>>>,
 }
 
 /// A guard or a stage that tells what it says.
@@ -133,6 +138,7 @@ fn copy(block: &Block, notes: &Notes) -> Block {
             startup => startup.clone(),
         },
         hooks: Hooks {
+            errors: Some(Arc::new(notes.clone())),
             refused_clients: Arc::new(RefusedClients::silent()),
             ..Hooks::default()
         },
@@ -153,6 +159,12 @@ impl Notes {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// Returns the reason if the server made up a failure response instead of relaying one.
+    pub(super) fn failure(&self) -> Option<String> {
+        let failure = self.failure.lock();
+        failure.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A guard or a stage that tells what it says.
@@ -183,6 +195,12 @@ impl Guard for Notes {
             *asked = Some((name, request.query.qtype));
         }
         Verdict::Pass
+    }
+}
+
+impl ErrorLog for Notes {
+    fn report(&self, _: &Query<'_>, _: Rcode, reason: &str) {
+        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason.to_owned());
     }
 }
 
@@ -269,7 +287,7 @@ impl Stage for Telling<dyn Stage> {
 }
 
 /// The name in a question.
-fn name_of(question: &[u8]) -> Option<Name> {
+pub(super) fn name_of(question: &[u8]) -> Option<Name> {
     // Type and class follow the name.
     let (name, _) = question.split_last_chunk::<4>()?;
     Name::from_wire(name).ok()

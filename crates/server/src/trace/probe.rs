@@ -1,0 +1,86 @@
+//! Runs single parts of a block for one name, without side effects.
+//!
+//! The list of records needs these for every name in the table, which is too many for a full trace.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use portolan_proto::{Name, Qname, Query, RrsetRef, Rtype};
+use portolan_table::{LayerId, Snapshot};
+
+use super::copies::name_of;
+use super::{CLIENT_PORT, LOCALHOST, query};
+use crate::local::{self, End, Local};
+use crate::{Block, Request, Said, Stage, Transport, Verdict};
+
+// === impl Block ===
+
+impl Block {
+    /// Returns the name that the stages look up for a query, after `rewrite`.
+    pub fn rewritten(&self, name: &Name, qtype: Rtype) -> Name {
+        let rewritten = with_request(name, qtype, |request| {
+            self.guards().iter().find_map(|guard| {
+                let uncounted = guard.uncounted();
+                match uncounted.as_ref().unwrap_or(guard).judge(request) {
+                    Verdict::Ask(asked) => name_of(&asked.question).filter(|other| other != name),
+                    _ => None,
+                }
+            })
+        });
+        rewritten.flatten().unwrap_or_else(|| name.clone())
+    }
+
+    /// Returns whether a stage such as `template` answers before zones and local names.
+    pub fn intercepts(&self, name: &Name, qtype: Rtype) -> bool {
+        any_answers(self.first(), name, qtype)
+    }
+
+    /// Returns whether a zone answers, so that the record table is not searched.
+    pub fn answers_from_zone(&self, name: &Name, qtype: Rtype) -> bool {
+        any_answers(self.zones(), name, qtype)
+    }
+
+    /// Returns whether a layer is searched for a name.
+    pub fn searches(&self, layer: LayerId, name: &Name, qtype: Rtype) -> bool {
+        let mut layers = self.local().iter();
+        layers.any(|it| it.layer == layer && it.serves(&name.into(), qtype))
+    }
+
+    /// Returns the layer that answers for a name, and its records if it has the type.
+    pub fn local_answer<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        name: &Name,
+        qtype: Rtype,
+    ) -> Option<(LayerId, Option<RrsetRef<'a>>)> {
+        let find = || snapshot.find(name.as_wire());
+        match local::look_up(self.local(), snapshot, find, &Qname::from(name), qtype) {
+            Local::Known { layer, chain, end } => Some(match end {
+                End::Answer(set) if chain.is_empty() => (layer.layer, Some(set)),
+                _ => (layer.layer, None),
+            }),
+            Local::Unknown { .. } | Local::Next => None,
+        }
+    }
+}
+
+fn any_answers(stages: &[Arc<dyn Stage>], name: &Name, qtype: Rtype) -> bool {
+    let answers = |request: &Request<'_>| {
+        let mut results = stages.iter().map(|stage| stage.answer(request));
+        results.any(|said| !matches!(said, Said::Next | Said::Denied(_)))
+    };
+    !stages.is_empty() && with_request(name, qtype, answers) == Some(true)
+}
+
+/// Calls `f` with a query from this host.
+fn with_request<T>(name: &Name, qtype: Rtype, f: impl FnOnce(&Request<'_>) -> T) -> Option<T> {
+    let message = query(name, qtype);
+    let query = Query::read(&message).ok()?;
+    let address = SocketAddr::new(LOCALHOST, CLIENT_PORT);
+    Some(f(&Request {
+        query: &query,
+        client: address,
+        local: address,
+        transport: Transport::Udp,
+    }))
+}

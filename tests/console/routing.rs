@@ -1,0 +1,236 @@
+//! Holds `records`, `check` and `explain` to the answers that clients get, for random
+//! configurations.
+//!
+//! `ROUTING_CASES` sets the number of configurations, and `ROUTING_SEED` the seed of the first.
+
+mod generate;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, bail, ensure};
+use hickory_proto::rr::RecordType;
+use portolan_proto::Rcode;
+use portolan_testkit::client::Client;
+use portolan_testkit::process::wait_for;
+use portolan_testkit::upstream::Reply;
+use serde_json::Value;
+
+use self::generate::{Case, MAX_FORWARDS, NAMES, ZONES, generate};
+use super::house::Engine;
+use super::lists::told;
+use crate::cli::site::{Site, run};
+use crate::dns::upstream::Upstream;
+
+const DEFAULT_CASES: u64 = 40;
+
+/// How often each verdict was seen. A generator that never produces one would test nothing.
+#[derive(Debug, Default)]
+struct Coverage {
+    served: usize,
+    hidden: usize,
+    reached: usize,
+    unreached: usize,
+}
+
+#[test]
+fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
+    let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
+    let first: u64 = variable("ROUTING_SEED", 1)?;
+    let cases = variable("ROUTING_CASES", DEFAULT_CASES)?;
+    let upstreams = (0..MAX_FORWARDS).map(|number| {
+        Upstream::start(move |query| Reply::to(query).a([198, 51, number, 1], 60).send())
+    });
+    let upstreams = upstreams.collect::<anyhow::Result<Vec<_>>>()?;
+    let addresses: Vec<SocketAddr> = upstreams.iter().map(|it| it.addr()).collect();
+    let (mut coverage, mut failures) = (Coverage::default(), Vec::new());
+    for seed in first..first + cases {
+        let engine = Engine::start()?;
+        let case = generate(seed, &addresses, &engine.host());
+        if let Err(error) = try_case(&case, &engine, &mut coverage) {
+            failures.push(format!(
+                "ROUTING_SEED={seed} ROUTING_CASES=1: {error:#}\n{}{:?}\n{:?}\n",
+                case.corefile, case.containers, case.files
+            ));
+        }
+    }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    let counts = [
+        coverage.served,
+        coverage.hidden,
+        coverage.reached,
+        coverage.unreached,
+    ];
+    ensure!(
+        cases < DEFAULT_CASES || counts.iter().all(|count| *count >= 5),
+        "{coverage:?}"
+    );
+    Ok(())
+}
+
+fn try_case(case: &Case, engine: &Engine, coverage: &mut Coverage) -> anyhow::Result<()> {
+    for (number, (name, address)) in case.containers.iter().enumerate() {
+        let labels = [("joyride.host.name", *name), ("portolan.target", address)];
+        engine.run_with(&format!("c{number}"), &labels);
+    }
+    let site = Site::start_with(&case.corefile, |launch, _| {
+        let files = case.files.iter();
+        files.fold(launch, |launch, (name, text)| launch.file(name, text))
+    })?;
+    let is_ready = || (told(&site, "status").ok()?["ready"] == true).then_some(());
+    wait_for(is_ready).with_context(|| site.output())?;
+    let mut answered = BTreeSet::new();
+    for listener in &case.listeners {
+        for name in query_names() {
+            answered.extend(compare_explain(&site, listener, &name)?);
+        }
+    }
+    compare_records(case, &site, &answered, coverage)?;
+    compare_check(case, &site, &answered, coverage)
+}
+
+/// Returns the names of all sources, and unused names at and below every place where the path of
+/// a query can change.
+fn query_names() -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for name in ZONES.into_iter().chain(NAMES).chain(["shop.example.org."]) {
+        let suffix = name.trim_start_matches('.');
+        names.extend([name.to_owned(), format!("x.{suffix}")]);
+    }
+    for zone in ZONES {
+        let suffix = zone.trim_start_matches('.');
+        names.extend([format!("x.y.{suffix}"), format!("own.{suffix}")]);
+    }
+    // The suffix rule turns these into the names below example.org.
+    let below = names
+        .iter()
+        .filter_map(|it| it.strip_suffix(".example.org."));
+    let rewritten: Vec<String> = below.map(|it| format!("{it}.example.net.")).collect();
+    names.extend(rewritten);
+    names
+}
+
+/// Sends a query, checks its explanation, and returns the addresses in the answer.
+fn compare_explain(site: &Site, listener: &str, name: &str) -> anyhow::Result<BTreeSet<String>> {
+    let server = SocketAddr::new(listener.parse()?, site.ports.dns);
+    let response = Client::udp(server).query(name, RecordType::A)?;
+    let rcode = Rcode(response.metadata.response_code.into()).to_string();
+    let addresses: BTreeSet<String> = response
+        .answers
+        .iter()
+        .map(|it| it.data.to_string())
+        .collect();
+
+    let explained = told(
+        site,
+        &format!("explain?name={name}&to={server}&resolve=true"),
+    )?;
+    let records = list(&explained["records"]).filter_map(|it| it.as_str()?.rsplit(' ').next());
+    let values: BTreeSet<String> = records.map(str::to_owned).collect();
+    ensure!(
+        explained["rcode"] == *rcode && values == addresses,
+        "clients get {rcode} {addresses:?}, but explain says {explained}"
+    );
+    let steps = || list(&explained["steps"]);
+    let is_forwarded = addresses.iter().any(|it| it.starts_with("198.51."));
+    let forwards = steps().any(|it| it["step"] == "forward" && it["result"] == "answers");
+    ensure!(
+        is_forwarded == forwards,
+        "clients get {addresses:?}: {explained}"
+    );
+    for row in steps().flat_map(|step| list(&step["rows"])) {
+        let is_answered = row["value"]
+            .as_str()
+            .is_some_and(|it| addresses.contains(it));
+        let is_own = row["name"] == name && !explained.to_string().contains("asks for");
+        ensure!(
+            !is_own || is_answered == (row["state"] == "served"),
+            "clients get {addresses:?}, but explain has {row}"
+        );
+    }
+    Ok(addresses)
+}
+
+/// Checks that exactly the records that some client gets are listed as served.
+fn compare_records(
+    case: &Case,
+    site: &Site,
+    answered: &BTreeSet<String>,
+    coverage: &mut Coverage,
+) -> anyhow::Result<()> {
+    let records = told(site, "records?type=A")?;
+    for row in list(&records["items"]) {
+        let is_answered = answered.contains(row["value"].as_str().context("no value")?);
+        if row["state"] == "served" {
+            ensure!(is_answered, "no client gets {row}");
+            coverage.served += 1;
+        } else {
+            // A wildcard that lost its place in a zone may still match a name that falls through.
+            let is_wildcard = row["name"].as_str().is_some_and(|it| it.starts_with('*'));
+            ensure!(
+                !is_answered || is_wildcard && case.has_zone_fallthrough,
+                "clients get {row}"
+            );
+            coverage.hidden += 1;
+        }
+    }
+    for address in answered
+        .iter()
+        .filter(|it| it.starts_with("10.") || it.starts_with("172."))
+    {
+        let is_listed = list(&records["items"]).any(|row| row["value"] == **address);
+        ensure!(is_listed, "{address} is not listed");
+    }
+    Ok(())
+}
+
+/// Checks that `check` and `status` call a directive unreachable if, and only if, it never answers.
+fn compare_check(
+    case: &Case,
+    site: &Site,
+    answered: &BTreeSet<String>,
+    coverage: &mut Coverage,
+) -> anyhow::Result<()> {
+    let corefile = site.ports.fill(&case.corefile);
+    let files = case.files.iter().map(|(name, text)| (&**name, &**text));
+    let files: Vec<_> = files.chain([("Corefile", &*corefile)]).collect();
+    let checked = run(&["check", "Corefile"], &files)?;
+    checked.ensure_code(0)?;
+    let status = told(site, "status")?;
+    for (line, prefix) in &case.directives {
+        let place = format!("Corefile:{line}:1");
+        let is_its_line = |text: &&str| text.split_whitespace().nth(2) == Some(&place);
+        let Some(verdict) = checked.stdout.lines().find(is_its_line) else {
+            bail!("no stage at {place}:\n{}", checked.stdout);
+        };
+        let answers = answered.iter().any(|it| it.starts_with(prefix));
+        let is_never = verdict.contains("(never reached)");
+        if is_never || verdict.contains(" only: ") {
+            ensure!(!answers, "it answers, but check says {verdict}");
+            coverage.unreached += 1;
+        } else {
+            // `check` reads no names, and assumes that a rewritten query can be for any of them.
+            let may_be_starved = case.has_wildcards || case.has_rewrites;
+            ensure!(
+                answers || may_be_starved,
+                "it never answers, but check says {verdict}"
+            );
+            coverage.reached += usize::from(answers);
+        }
+        let is_problem = list(&status["problems"]).any(|problem| {
+            problem["code"] == "unreachable_directive"
+                && problem["subject"]
+                    .as_str()
+                    .is_some_and(|it| it.ends_with(&place))
+        });
+        ensure!(
+            if is_problem { !answers } else { !is_never },
+            "{verdict}: {status}"
+        );
+    }
+    Ok(())
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
