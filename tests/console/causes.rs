@@ -57,7 +57,7 @@ fn routers_aliases_and_an_engine_that_is_away_are_told() -> anyhow::Result<()> {
         "name=new.example.org",
         "docker_away",
         "Nobody here knows new.example.org. Docker has been away for # s, so a new container \
-         would not be seen. Upstreams are asked. -> Start the engine.",
+         would not be seen. Upstreams are asked.",
     )
 }
 

@@ -211,7 +211,8 @@ impl Facts {
             let away = age(away);
             let text =
                 format!("Docker has been away for {away}, so a new container would not be seen.");
-            return Some(found("docker_away", text).or("Start the engine."));
+            // The remedy depends on the cause, and comes with the related problem.
+            return Some(found("docker_away", text));
         }
         let slip = self.close.iter().find(|(_, is_slip)| *is_slip);
         let slip = slip.filter(|_| self.kept.is_none());

@@ -315,7 +315,7 @@ fn who_had_a_name_is_told_and_who_may_have_one() {
             },
             "docker_away",
             "Nobody here knows @. Docker has been away for 5 min, so a new container would not be \
-             seen. Upstreams are asked. -> Start the engine.",
+             seen. Upstreams are asked.",
         ),
         (
             Facts {
