@@ -166,7 +166,7 @@ impl Snapshot {
             *start = u8::try_from(name.len() - above.len()).unwrap_or(u8::MAX);
             count += 1;
         }
-        let (mut low, mut high, mut nearest) = (0usize, count, Default::default());
+        let (mut low, mut high, mut nearest) = (0usize, count, (&[][..], Run::default()));
         while low < high {
             let middle = low.midpoint(high);
             let start = starts.get(middle).copied().map_or(0, usize::from);
