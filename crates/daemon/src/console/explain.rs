@@ -70,7 +70,7 @@ impl Console {
             remedy: found.remedy,
             near,
             publications: self.0.publishers.explain(name, &gathered.unwanted),
-            problems: problems::affecting(name, &trace, &steps),
+            problems: problems::affecting(&gathered.layout, name, &trace, &steps),
             steps,
         };
         let told = super::pools::explain(told, &gathered, &trace);

@@ -6,6 +6,7 @@ use portolan_proto::Name;
 use portolan_server::Trace;
 
 use super::stamp;
+use crate::at_work::Layout;
 
 /// Returns all current problems, worst first.
 pub(super) fn all() -> Vec<Problem> {
@@ -13,7 +14,12 @@ pub(super) fn all() -> Vec<Problem> {
 }
 
 /// Returns the problems that can affect a query for `qname` that takes these steps.
-pub(super) fn affecting(qname: &Name, trace: &Trace, steps: &[Step]) -> Vec<Problem> {
+pub(super) fn affecting(
+    layout: &Layout,
+    qname: &Name,
+    trace: &Trace,
+    steps: &[Step],
+) -> Vec<Problem> {
     let mut names = vec![qname, &trace.asked];
     names.extend(&trace.local.aliases);
     let reached = steps
@@ -23,6 +29,11 @@ pub(super) fn affecting(qname: &Name, trace: &Trace, steps: &[Step]) -> Vec<Prob
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
     if trace.outlook.is_some() || trace.kept.as_ref().is_some_and(|kept| kept.is_failure) {
         reached.push("forward");
+    }
+    // It is not a step, but it orders the addresses of every answer.
+    let block = trace.block.as_ref().and_then(|block| layout.block(block));
+    if block.is_some_and(|block| block.place("loadbalance").is_some()) {
+        reached.push("loadbalance");
     }
     let active = portolan_problems::active().into_iter();
     let related = active.filter(|active| affects(&active.problem, &names, &reached));
