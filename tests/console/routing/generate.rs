@@ -176,6 +176,10 @@ impl Generator<'_> {
             let mut text =
                 "$TTL 60\n@ SOA ns.test. admin.test. 1 60 60 60 60\n@ NS ns.test.\n".to_owned();
             let _ = writeln!(text, "own A 172.16.{number}.1");
+            // A block may get the queries for this part of the zone only.
+            if *zone == "example.org." {
+                let _ = writeln!(text, "own.lab A 172.16.{number}.3");
+            }
             let name = self.name();
             if is_within(name.trim_start_matches("*."), zone) {
                 let _ = writeln!(text, "{name} A 172.16.{number}.2");
