@@ -190,8 +190,9 @@ fuzz target seconds="600":
     # Some targets write a file for each input, which is much faster in memory.
     scratch="$(mktemp --directory --tmpdir=/dev/shm)"
     trap 'rm -r "$scratch"' EXIT
+    # With the default of -len_control, inputs would take most of a run to outgrow the seeds.
     TMPDIR="$scratch" "target/$host/release/{{ target }}" corpus/{{ target }} seeds/{{ target }} \
-        -artifact_prefix=artifacts/{{ target }}/ -max_len=4096 -max_total_time={{ seconds }} -print_final_stats=1
+        -artifact_prefix=artifacts/{{ target }}/ -max_len=4096 -len_control=10 -max_total_time={{ seconds }} -print_final_stats=1
 
 # k8s_gateway at a real API server on loopback. PATH needs kube-apiserver, etcd, openssl, and a kubectl of 1.24 or later.
 real-kubernetes:

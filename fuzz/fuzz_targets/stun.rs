@@ -5,5 +5,5 @@
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &[u8]| {
-    portolan_wan::Wan::fuzz_stun(input);
+    portolan_wan::fuzz_stun(input);
 });

@@ -16,4 +16,6 @@ mod stun;
 mod task;
 
 pub use family::{Answer, Family};
+#[cfg(any(test, fuzzing))]
+pub use stun::fuzz::check as fuzz_stun;
 pub use task::Wan;

@@ -1,7 +1,7 @@
 //! Binding requests of STUN (RFC 8489).
 
 #[cfg(any(test, fuzzing))]
-mod fuzz;
+pub(crate) mod fuzz;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -7,17 +7,9 @@ use super::{HEADER, Request};
 /// The request that the seeds answer.
 const REQUEST: Request = Request(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");
 
-#[cfg(fuzzing)]
-impl crate::Wan {
-    /// Runs the `stun` fuzz target.
-    pub fn fuzz_stun(input: &[u8]) -> bool {
-        check(input)
-    }
-}
-
 /// Treats the input as a response, and as the contents of one. Returns whether the response
 /// has an address.
-fn check(input: &[u8]) -> bool {
+pub fn check(input: &[u8]) -> bool {
     check_round_trip(input);
     let Some(result) = read(input) else {
         return false;
