@@ -184,14 +184,16 @@ fn circle(mut imports: Imports) -> Imports {
 #[test]
 fn no_two_files_need_each_other() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates");
+    let mut circles = BTreeMap::new();
     for entry in fs::read_dir(&crates).expect("the crates can be listed") {
         let name = entry.expect("an entry").file_name();
         let name = name.to_string_lossy();
         let sources = Sources::read(&crates.join(&*name).join("src"));
         assert!(!sources.modules.is_empty(), "{name} has no modules");
-        let circle = circle(sources.imports());
-        assert!(circle.is_empty(), "{name}: {circle:#?}");
+        circles.insert(name.into_owned(), circle(sources.imports()));
     }
+    circles.retain(|_, circle| !circle.is_empty());
+    assert!(circles.is_empty(), "{circles:#?}");
 }
 
 #[test]

@@ -53,9 +53,10 @@ impl Problem {
 
     /// Returns the title, after the severity if the problem is a minor one.
     pub(crate) fn heading(&self) -> String {
-        match self.can_be_headline() {
-            true => self.title.clone(),
-            false => format!("{}: {}", crate::phrase::capital(&self.severity), self.title),
+        match (self.can_be_headline(), self.is_fault()) {
+            (true, _) => self.title.clone(),
+            (false, true) => format!("Notice: {}", self.title),
+            (false, false) => format!("Info: {}", self.title),
         }
     }
 }

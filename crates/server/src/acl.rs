@@ -75,11 +75,6 @@ impl Acl {
         }
     }
 
-    /// Returns whether a query would pass, without counting it.
-    pub(crate) fn permits(&self, request: &Request<'_>) -> bool {
-        self.decide(request).0 == AclAction::Allow
-    }
-
     /// What is done about a question, and the zone of the rule that says so.
     fn decide(&self, request: &Request<'_>) -> (AclAction, Option<&Name>) {
         let client = request.client.ip().to_canonical();
@@ -103,8 +98,12 @@ impl Guard for Acl {
         "acl"
     }
 
-    fn acl(&self) -> Option<&Acl> {
-        Some(self)
+    fn controls_access(&self) -> bool {
+        true
+    }
+
+    fn permits(&self, request: &Request<'_>) -> bool {
+        self.decide(request).0 == AclAction::Allow
     }
 
     fn judge(&self, request: &Request<'_>) -> Verdict {

@@ -1,5 +1,7 @@
 //! A server block at work.
 
+pub(crate) mod access;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use portolan_proto::Query;
 use portolan_proto::Rtype;
 use portolan_proto::is_private;
 
+use self::access::AccessRules;
 use crate::ErrorLog;
 use crate::Finisher;
 use crate::Guard;
@@ -30,7 +33,6 @@ use crate::Startup;
 use crate::Transfers;
 use crate::Tsig;
 use crate::View;
-use crate::access::AccessRules;
 use crate::metrics::BlockMetrics;
 use crate::writer::FRAGMENTED_PAYLOAD;
 use crate::writer::UDP_PAYLOAD;
@@ -325,13 +327,16 @@ impl Block {
     }
 
     pub(crate) fn has_access_rules(&self) -> bool {
-        self.parts.guards.iter().any(|guard| guard.acl().is_some())
+        self.parts
+            .guards
+            .iter()
+            .any(|guard| guard.controls_access())
             || self.tsig().is_some_and(|tsig| tsig.restricts_queries())
     }
 
     /// Returns a block that has only the view and the access rules of this one.
     pub(crate) fn access_rules_only(&self) -> Self {
-        let acls = self.parts.guards.iter().filter(|it| it.acl().is_some());
+        let acls = self.parts.guards.iter().filter(|it| it.controls_access());
         Self::new(BlockParts {
             view: self.parts.view.clone(),
             guards: acls.cloned().collect(),

@@ -9,7 +9,6 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Reply;
 
-use crate::Acl;
 use crate::Request;
 
 /// A directive that lets questions pass, or does not, or has another one asked.
@@ -20,9 +19,14 @@ pub trait Guard: fmt::Debug + Send + Sync {
     /// What is to be done about a question.
     fn judge(&self, request: &Request<'_>) -> Verdict;
 
-    /// Returns the guard as access rules, which also apply to the other names in a response.
-    fn acl(&self) -> Option<&Acl> {
-        None
+    /// Returns whether the guard has rules that also apply to the other names in a response.
+    fn controls_access(&self) -> bool {
+        false
+    }
+
+    /// Returns whether those rules would let a query pass. Nothing is counted.
+    fn permits(&self, _: &Request<'_>) -> bool {
+        true
     }
 
     /// Codes of the EDNS options that go on to upstreams. Others end here.

@@ -14,7 +14,6 @@
 
 #![forbid(unsafe_code)]
 
-mod access;
 mod acl;
 mod aliases;
 mod any;

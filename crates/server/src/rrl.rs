@@ -23,8 +23,9 @@ use portolan_proto::{Flags, HEADER_LEN, Message, Name, Query, is_private};
 use self::accounts::Accounts;
 use self::category::Category;
 use self::cookie::{Cookie, Secret};
+use crate::Families;
+use crate::block::{Routes, of_query};
 use crate::received::{Received, frame};
-use crate::{Families, Routing};
 
 const RATE_LIMITED: Kind = Kind::info("rate_limited");
 
@@ -131,7 +132,7 @@ impl RateLimiter {
     /// Checks the cookie and the request rate of a remote query.
     pub(crate) fn admit(
         self: &Arc<Self>,
-        routing: &Routing,
+        routes: &Routes,
         received: &Received<'_>,
     ) -> Result<Admission, Rejection> {
         let client = received.client.ip().to_canonical();
@@ -169,7 +170,7 @@ impl RateLimiter {
                 return Err(Rejection::TooManyRequests);
             }
         }
-        let route = query.and_then(|query| routing.find(&received.request(query)));
+        let route = query.and_then(|query| of_query(routes, &received.request(query)));
         let block = route.map(|(_, block)| &**block);
         Ok(Admission {
             limiter: Arc::clone(self),

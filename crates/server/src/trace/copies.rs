@@ -230,8 +230,12 @@ impl Guard for Telling<dyn Guard> {
         verdict
     }
 
-    fn acl(&self) -> Option<&crate::Acl> {
-        self.inner.acl()
+    fn controls_access(&self) -> bool {
+        self.inner.controls_access()
+    }
+
+    fn permits(&self, request: &Request<'_>) -> bool {
+        self.inner.permits(request)
     }
 
     fn passed_options(&self) -> Vec<u16> {

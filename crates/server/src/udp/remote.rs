@@ -43,7 +43,7 @@ impl Worker {
         } = query;
         let (peer, local) = (datagram.peer, datagram.local);
         response.clear();
-        let admission = match limiter.admit(batch.routing, &received) {
+        let admission = match limiter.admit(batch.routing.zones(), &received) {
             Ok(admission) => admission,
             Err(Rejection::TooManyRequests) => return,
             // The response is only a header, so it amplifies nothing.

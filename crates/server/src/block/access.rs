@@ -11,8 +11,8 @@ use portolan_proto::{
     Flags, Message, Name, Qname, Query, Rcode, Reply, ReplyRecord, Rtype, Section,
 };
 
-use crate::block::{Routes, of_query};
-use crate::{Block, Request};
+use super::{Block, Routes, of_query};
+use crate::Request;
 
 /// The access rules of all server blocks of a listener.
 #[derive(Debug)]
@@ -89,7 +89,7 @@ impl AccessRules {
         let request = Request { query, ..*request };
         of_query(&self.routes, &request).is_none_or(|(_, block)| {
             let mut guards = block.guards().iter();
-            guards.all(|guard| guard.acl().is_none_or(|acl| acl.permits(&request)))
+            guards.all(|guard| guard.permits(&request))
                 && (is_signed || !block.tsig().is_some_and(|tsig| tsig.requires(query)))
         })
     }
