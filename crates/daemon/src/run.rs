@@ -25,6 +25,7 @@ use tokio::time::MissedTickBehavior;
 
 use self::digests::{Digests, ReloadCounters};
 use crate::addresses;
+use crate::bindings::Bindings;
 use crate::cli::Options;
 use crate::console::Console;
 use crate::generation::{Generation, Plan};
@@ -71,6 +72,8 @@ struct Supervisor {
     digests: Digests,
     /// `reload` of the configuration in effect.
     reload: Option<portolan_config::Reload>,
+    /// The `bind` directives of the configuration in effect.
+    bindings: Bindings,
     /// The admin endpoints.
     admin: Admin,
     /// What `/ready` looks at.
@@ -190,6 +193,7 @@ impl Supervisor {
             generation: Generation::none(),
             digests: Digests::default(),
             reload: None,
+            bindings: Bindings::new(),
             admin,
             readiness,
             log,
@@ -212,6 +216,36 @@ impl Supervisor {
     /// banner's line for each zone and listener.
     async fn apply(&mut self, loaded: &Loaded, patience: Duration) -> anyhow::Result<Vec<String>> {
         let config = &loaded.config;
+        let zones = self.install(config, patience).await?;
+        self.digests = Digests {
+            current: config.digest.clone(),
+            ..Digests::default()
+        };
+        self.note_up_to_date();
+        // Each warning has been logged by itself.
+        let warnings = problems::config_warnings(&self.origin.to_string(), &loaded.warnings);
+        self.problems
+            .replace_with(problems::CONFIG_WARNINGS, warnings, |_| ());
+        Ok(zones)
+    }
+
+    /// Applies the configuration in effect again, because an interface has gained an address.
+    async fn rebind(&mut self, config: &Config) {
+        match self.install(config, START_PATIENCE).await {
+            Ok(_zones) => tracing::info!(
+                plugin = "bind",
+                "listening on the new addresses of an interface"
+            ),
+            Err(error) => self.bindings.failed(&error),
+        }
+    }
+
+    /// Builds and serves a configuration, without regard to the file that it came from.
+    async fn install(
+        &mut self,
+        config: &Config,
+        patience: Duration,
+    ) -> anyhow::Result<Vec<String>> {
         let mut next = self
             .generation
             .prepare(config, &mut self.parts, patience)
@@ -253,15 +287,7 @@ impl Supervisor {
         self.log.set_debug(debug(config));
         self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
         self.reload = config.reload.as_ref().map(|reload| reload.value);
-        self.digests = Digests {
-            current: config.digest.clone(),
-            ..Digests::default()
-        };
-        self.note_up_to_date();
-        // Each warning has been logged by itself.
-        let warnings = problems::config_warnings(&self.origin.to_string(), &loaded.warnings);
-        self.problems
-            .replace_with(problems::CONFIG_WARNINGS, warnings, |_| ());
+        self.bindings.follow(config);
         Ok(zones
             .into_iter()
             .map(|(zone, listener)| {
@@ -348,6 +374,10 @@ impl Supervisor {
                         for address in self.admin.retry() {
                             self.problems.clear(problems::ADMIN_PORT_UNAVAILABLE, &address);
                         }
+                        continue;
+                    }
+                    config = self.bindings.gained(&self.parts.server) => {
+                        waiting = signals.until_stop(self.rebind(&config)).await;
                         continue;
                     }
                     () = &mut inspection => {
