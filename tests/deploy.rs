@@ -7,7 +7,7 @@ mod configurations;
 mod dashboard;
 mod dependencies;
 mod features;
-mod files;
+pub(crate) mod files;
 mod kubernetes;
 mod notice;
 mod package;

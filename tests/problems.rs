@@ -1,5 +1,6 @@
 //! Each problem is staged, seen in `status`, and seen to clear again.
 
+mod catalog;
 mod cluster;
 mod docker;
 mod files;

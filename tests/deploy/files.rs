@@ -17,7 +17,7 @@ pub(super) fn deploy(path: &str) -> PathBuf {
 }
 
 /// All files in a directory, and below it, in order.
-pub(super) fn files_below(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub(crate) fn files_below(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     let mut directories = vec![directory.to_owned()];
     while let Some(directory) = directories.pop() {

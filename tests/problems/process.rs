@@ -217,6 +217,14 @@ fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Res
 }
 
 #[test]
+fn refusing_every_query_is_a_problem_until_one_is_answered() -> anyhow::Result<()> {
+    let site = Site::start(&corefile("acl example.net {\nblock\n}"))?;
+    under_load(&site, 1, || await_raised(&site, "queries_refused", "acl"))?;
+    site.ports.await_address("nas.home.arpa", [192, 0, 2, 5])?;
+    await_cleared(&site, "queries_refused")
+}
+
+#[test]
 fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
     let ports = Ports::choose();
     // The reader of the log starts when the file `go` exists.

@@ -5,6 +5,7 @@ use portolan_server::Totals;
 
 const FAILURES: Kind = Kind::critical("failures");
 const OVERLOADED: Kind = Kind::critical("overloaded");
+const QUERIES_REFUSED: Kind = Kind::warning("queries_refused");
 
 /// Failures are a problem once one in this many answers fails, as for the alert.
 const ONE_IN: u64 = 20;
@@ -16,6 +17,7 @@ const MIN_FAILURES: u64 = 10;
 pub(crate) fn report(reporter: &Reporter, minute: &Totals) {
     reporter.replace(FAILURES, failures(minute.all(), minute.failed));
     reporter.replace(OVERLOADED, overloaded(minute.rejected));
+    reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
 }
 
 fn failures(answers: u64, failed: u64) -> Option<Problem> {
@@ -27,6 +29,17 @@ fn failures(answers: u64, failed: u64) -> Option<Problem> {
             .with_remedy(
                 "Fix any other problem first. Then add errors to the server block to log the \
                  failing names, and run portolan explain for one of them.",
+            )
+    })
+}
+
+fn refused(answers: u64, refused: u64) -> Option<Problem> {
+    (refused >= MIN_FAILURES && refused == answers).then(|| {
+        Problem::new(QUERIES_REFUSED, "", "Every query is being refused.")
+            .with_detail(format!("All {answers} answers in the last minute were REFUSED."))
+            .with_remedy(
+                "Run portolan explain NAME --client ADDRESS for one of them. It shows whether \
+                 acl, allow_from, an upstream or the lack of a server block is the cause.",
             )
     })
 }

@@ -18,6 +18,8 @@ pub struct Totals {
     pub failed: u64,
     /// Those of the failed that found no place to wait for upstreams.
     pub rejected: u64,
+    /// Those that were answered REFUSED. They are counted above too.
+    pub refused: u64,
     /// How many took no longer than so many seconds.
     pub times: Vec<(f64, u64)>,
 }
@@ -43,6 +45,9 @@ impl Families {
                     _ => &mut totals.known,
                 };
                 *sum += count;
+                if label(metric, "rcode") == "REFUSED" {
+                    totals.refused += count;
+                }
             }
         }
         for family in self.duration.collect() {
@@ -78,6 +83,7 @@ impl Totals {
             upstream: self.upstream.saturating_sub(before.upstream),
             failed: self.failed.saturating_sub(before.failed),
             rejected: self.rejected.saturating_sub(before.rejected),
+            refused: self.refused.saturating_sub(before.refused),
             times: times
                 .map(|(index, (bound, count))| (*bound, count.saturating_sub(earlier(index))))
                 .collect(),

@@ -392,17 +392,18 @@ fn a_reload_keeps_adds_and_closes() {
 #[test]
 fn a_failed_prepare_changes_nothing() {
     let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
-    let elsewhere = "192.0.2.77:8080";
+    // A link-local address without an interface can never be bound.
+    let invalid = "[fe80::1]:8080";
 
     let wanted = [
         endpoint("127.0.0.9:0", Serves::Ready),
-        endpoint(elsewhere, Serves::Metrics),
+        endpoint(invalid, Serves::Metrics),
     ];
-    let error = admin.prepare(&wanted).expect_err("no address of this host");
+    let error = admin.prepare(&wanted).expect_err("an invalid address");
 
-    assert_eq!(error.to_string(), format!("cannot listen on {elsewhere}"));
+    assert_eq!(error.to_string(), format!("cannot listen on {invalid}"));
     assert!(matches!(error, BindError::Listen { source, .. }
-        if source.kind() == ErrorKind::AddrNotAvailable));
+        if source.kind() == ErrorKind::InvalidInput));
     assert_eq!(local_addrs(&admin).len(), 1);
     assert_eq!(send(&admin, "GET", "/health", "").status, 200);
 }
