@@ -267,10 +267,14 @@ impl Server {
         } else {
             let start = |(index, socket)| {
                 let started = self.start_worker(addr, index, socket, &routing, &stop);
-                let failed = |error: &_| problems::listener_failed(addr, "a UDP worker", error);
-                started
-                    .inspect_err(|error| reporter.raise(failed(error)))
-                    .ok()
+                let report = |error: &std::io::Error| {
+                    let problem = problems::listener_failed(addr, "a UDP worker", error);
+                    reporter.raise_with(problem, |problem| {
+                        let (problem, hint) = (problem.kind.code, &problem.remedy);
+                        tracing::error!(%addr, %error, problem, hint, "cannot start a UDP worker");
+                    });
+                };
+                started.inspect_err(report).ok()
             };
             (0..).zip(sockets.udp).filter_map(start).unzip()
         };
