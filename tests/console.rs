@@ -10,13 +10,13 @@ mod explain;
 pub(crate) mod house;
 pub(crate) mod lists;
 mod pages;
-pub(crate) mod problems;
 mod readers;
 mod records;
 mod routing;
 pub(crate) mod schema;
 mod size;
 mod split;
+mod welcome;
 mod zones;
 
 use std::time::Duration;

@@ -9,8 +9,8 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
 use super::house::Engine;
+use super::house::member;
 use super::lists::told;
-use super::problems::member;
 use crate::cli::site::Site;
 use crate::cli::site::run;
 use crate::dns::upstream::Upstream;

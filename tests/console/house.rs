@@ -338,3 +338,11 @@ impl House {
         anyhow::bail!("{} is not {expected:?}: {last:#}", self.state)
     }
 }
+
+/// Returns the properties of a cluster member on loopback.
+pub(crate) fn member(name: &str, port: u16, seed: u16) -> String {
+    format!(
+        "cluster_enabled true\ncluster_bind_addr 127.0.0.1\ncluster_port {port}\n\
+         cluster_seeds 127.0.0.1:{seed}\nnode_name {name}"
+    )
+}

@@ -9,8 +9,7 @@ use portolan_testkit::upstream::Reply;
 
 use super::upstream::Upstream;
 use crate::cli::site::Site;
-use crate::console::house::Engine;
-use crate::console::problems::member;
+use crate::console::house::{Engine, member};
 
 const PROPERTIES: &str = "negative_ttl 20\nfallthrough";
 

@@ -26,8 +26,8 @@ use crate::config::Settings;
 use crate::member::Member;
 use crate::metrics::Families;
 use crate::shared::Shared;
-use crate::shared::StartError;
 use crate::shared::report_not_started;
+use crate::start_error::StartError;
 use crate::task::ClusterTask;
 use crate::versions::Versions;
 

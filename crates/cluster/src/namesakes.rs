@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use portolan_problems::Problem;
 use portolan_problems::Reporter;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -104,7 +105,7 @@ impl Namesakes {
         };
         self.reported.insert(name.clone());
         let [own, other] = &clash.projects;
-        let problem = problems::service_clash(&clash);
+        let problem = service_clash(&clash);
         self.reporter.raise_with(problem, |problem| {
             tracing::warn!(
                 plugin = problems::PLUGIN,
@@ -164,6 +165,24 @@ fn project(origin: &str, name: &Name) -> Option<String> {
     let is_told = labels.any(|label| label == project);
     (!is_told && !project.is_empty() && numbered.len() < container.len())
         .then(|| project.to_owned())
+}
+
+fn service_clash(clash: &Namesake) -> Problem {
+    let Namesake {
+        name,
+        projects: [own, other],
+        member,
+    } = clash;
+    let text = name.to_string();
+    let title = format!("Two services are called {}.", text.trim_end_matches('.'));
+    Problem::new(problems::SERVICE_CLASH, text, title)
+        .with_plugin(problems::PLUGIN)
+        .with_zone(name)
+        .with_detail(format!(
+            "Clients reach either the project {own} on this host or the project {other} on {}.",
+            member.name()
+        ))
+        .with_remedy(format!("Use the pattern: names {}", clash.instead()))
 }
 
 #[cfg(test)]

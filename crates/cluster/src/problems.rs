@@ -8,8 +8,7 @@ use portolan_problems::{Kind, Problem};
 use crate::config::Seed;
 use crate::gossip::Mismatch;
 use crate::member::MemberId;
-use crate::namesakes::Namesake;
-use crate::shared::StartError;
+use crate::start_error::StartError;
 use crate::validate::OUTSIDE_ZONES;
 
 pub(crate) const ALONE: Kind = Kind::critical("alone");
@@ -242,23 +241,6 @@ pub(crate) fn records_host_local(records: usize, reason: &str) -> Problem {
             "To share them, use ordinary host names, and addresses that other hosts can reach \
              (not loopback) in host_ip and portolan.target.",
         )
-}
-
-pub(crate) fn service_clash(clash: &Namesake) -> Problem {
-    let Namesake {
-        name,
-        projects: [own, other],
-        member,
-    } = clash;
-    let text = name.to_string();
-    let title = format!("Two services are called {}.", text.trim_end_matches('.'));
-    problem(SERVICE_CLASH, text, title)
-        .with_zone(name)
-        .with_detail(format!(
-            "Clients reach either the project {own} on this host or the project {other} on {}.",
-            member.name()
-        ))
-        .with_remedy(format!("Use the pattern: names {}", clash.instead()))
 }
 
 pub(crate) fn unprotected(ip: IpAddr) -> Problem {

@@ -10,15 +10,14 @@ use portolan_feed::Board;
 use portolan_problems::Reporter;
 use portolan_target::Ballot;
 use portolan_target::Count;
-use thiserror::Error;
 use tokio::sync::Notify;
 use tokio::sync::watch;
 
-use crate::advertise::AdvertiseError;
 use crate::attachment::SharedLayer;
 use crate::config::Config;
 use crate::member::Member;
 use crate::problems;
+use crate::start_error::StartError;
 use crate::versions::Versions;
 
 /// What the task and the handle share.
@@ -38,24 +37,6 @@ pub(crate) struct Shared {
     pub(crate) count: watch::Sender<Count>,
     /// Who there is.
     pub(crate) members: ArcSwap<Vec<Member>>,
-}
-
-/// A member could not start.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum StartError {
-    /// It does not know by which address others reach it.
-    #[error(transparent)]
-    Advertise(#[from] AdvertiseError),
-    /// Membership did not start.
-    #[error("{0}")]
-    Membership(String),
-    /// The runtime did not start.
-    #[error("cannot start the thread of the cluster")]
-    Thread(#[source] std::io::Error),
-    /// The task that starts it was ended.
-    #[error("the start was interrupted")]
-    Interrupted,
 }
 
 // === impl Shared ===

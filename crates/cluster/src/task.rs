@@ -41,7 +41,7 @@ use crate::problems;
 use crate::secret;
 use crate::seeds::Seeds;
 use crate::shared::Shared;
-use crate::shared::StartError;
+use crate::start_error::StartError;
 use crate::unjoined::Unjoined;
 
 use health::Health;

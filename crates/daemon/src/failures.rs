@@ -36,7 +36,9 @@ fn failures(answers: u64, failed: u64) -> Option<Problem> {
 fn refused(answers: u64, refused: u64) -> Option<Problem> {
     (refused >= MIN_FAILURES && refused == answers).then(|| {
         Problem::new(QUERIES_REFUSED, "", "Every query is being refused.")
-            .with_detail(format!("All {answers} answers in the last minute were REFUSED."))
+            .with_detail(format!(
+                "All {answers} answers in the last minute were REFUSED."
+            ))
             .with_remedy(
                 "Run portolan explain NAME --client ADDRESS for one of them. It shows whether \
                  acl, allow_from, an upstream or the lack of a server block is the cause.",

@@ -29,10 +29,10 @@ use crate::plan::Kept;
 use crate::plan::Settings;
 use crate::plan::add_pointers;
 use crate::plan::waiting;
-use crate::problems;
 use crate::provider::Provider;
 use crate::report::Report;
 use crate::report::Reports;
+use crate::report::problems;
 use crate::schedule::Pace;
 use crate::schedule::Schedule;
 

@@ -1,5 +1,7 @@
 //! What people are told of the names that are published.
 
+pub(crate) mod problems;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -11,7 +13,6 @@ use portolan_problems::Reporter;
 use portolan_proto::Name;
 
 use crate::plan::State;
-use crate::problems;
 
 /// What publishers say of their zones. Clones are the same.
 #[derive(Clone, Debug, Default)]

@@ -23,11 +23,11 @@ use tokio::time::Instant;
 
 use crate::failure::Failure;
 use crate::plan::Change;
-use crate::problems;
 use crate::provider::Applied;
 use crate::provider::Outcome;
 use crate::provider::Provider;
 use crate::provider::Questions;
+use crate::report::problems;
 
 pub use packed::Packed;
 

@@ -23,8 +23,8 @@ use crate::config::Config;
 use crate::gossip::Gossip;
 use crate::member::MemberId;
 use crate::panics::take_panic;
-use crate::shared::StartError;
 use crate::shared::report_not_started;
+use crate::start_error::StartError;
 
 /// How long an address has to be gone before the member moves. By then names point
 /// to the next address, and others have been told.

@@ -18,11 +18,11 @@ use crate::plan::Change;
 use crate::plan::Kept;
 use crate::plan::Plan;
 use crate::plan::State;
-use crate::problems;
-use crate::problems::Demand;
 use crate::provider::Provider;
 use crate::report::Entries;
 use crate::report::Entry;
+use crate::report::problems;
+use crate::report::problems::Demand;
 
 // === impl Publisher ===
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 use portolan_problems::{Kind, MAX_PER_KIND, Problem, Reporter};
 use portolan_proto::Name;
 
+use super::{Entry, Place, Report};
 use crate::failure::Failure;
 use crate::plan::{OTHER_TYPE, Scope, State, UNPLACED};
-use crate::report::{Entry, Place, Report};
 
 pub(crate) const FAILS: Kind = Kind::warning("publish_fails");
 pub(crate) const HELD: Kind = Kind::warning("publish_held");
