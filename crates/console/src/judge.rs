@@ -317,7 +317,15 @@ impl Facts {
         if let Some(failures) = failures.collect::<Option<Vec<String>>>() {
             let text = format!("{}, so clients get SERVFAIL.", all(&failures));
             let many = if failures.len() > 1 { "them" } else { "it" };
-            let remedy = format!("See whether this host reaches {many}.");
+            let is_unreachable = |failure: &String| {
+                let mut causes = ["refuses", "times out", "cannot be reached"].iter();
+                causes.any(|cause| failure.ends_with(cause))
+            };
+            // For other causes, the problem in the registry has the remedy.
+            let remedy = match failures.iter().all(is_unreachable) {
+                true => format!("See whether this host reaches {many}."),
+                false => "portolan status shows the cause and the remedy.".to_owned(),
+            };
             return Finding::new("no_upstream", format!("{name} fails."), text).or(remedy);
         }
         let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
