@@ -49,9 +49,7 @@ fn the_manual_lists_every_problem_with_its_severity() -> anyhow::Result<()> {
 
 #[test]
 fn every_problem_is_named_by_a_test() -> anyhow::Result<()> {
-    let tests = sources("tests", |it| {
-        it.starts_with("problems") || it.starts_with("gossip")
-    })?;
+    let tests = sources("tests", |_| true)?.replace("\\\"", "\"");
     let mut declared = declared()?;
     ensure!(declared.len() > 50, "{declared:?}");
     declared.retain(|(code, _)| !tests.contains(&format!("\"{code}\"")));
