@@ -31,6 +31,10 @@ pub struct Difference {
     pub added: Vec<ReplyRecord>,
 }
 
+/// More records than fit into an RRset, in which each takes at least 10 bytes. The limit ends
+/// the search for duplicates early, which takes quadratic time.
+const MAX_RRSET_RECORDS: usize = Rrset::MAX_WIRE / 10;
+
 // === impl Difference ===
 
 impl Difference {
@@ -86,7 +90,7 @@ impl Difference {
             let mut wanted = Vec::new();
             Rrset::write_record(&mut wanted, record.rtype, record.ttl, &record.rdata);
             match set.iter().position(|octets| is_same(octets, &wanted)) {
-                None if is_new => set.push(wanted),
+                None if is_new && set.len() < MAX_RRSET_RECORDS => set.push(wanted),
                 Some(at) if !is_new => drop(set.remove(at)),
                 _ => return None,
             }
@@ -252,6 +256,20 @@ mod tests {
         assert!(apply(&format!("a {signature} AQID"), 61).is_none());
         assert!(apply("b A 192.0.2.2", 0x7fff_ffff).is_some());
         assert!(apply("b A 192.0.2.2", 0x8000_0000).is_none());
+    }
+
+    #[test]
+    fn a_huge_rrset_is_refused_without_comparing_all_of_its_records() {
+        let old = zone(1, "");
+        let mut step = Difference::between(&old, &zone(2, "a A 192.0.2.1\n"), 10).unwrap();
+        let record = step.added.pop().unwrap();
+        // To compare each of these with all before it would take hours.
+        step.added
+            .extend((0..500_000_u32).map(|number| ReplyRecord {
+                rdata: number.to_be_bytes().into(),
+                ..record.clone()
+            }));
+        assert!(step.apply(&old).is_none());
     }
 
     proptest! {
