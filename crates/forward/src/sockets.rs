@@ -29,6 +29,8 @@ pub(crate) struct Sockets {
 pub struct SocketRoom {
     /// Most open sockets with which idle ones are kept.
     most: usize,
+    /// The number of open sockets from which descriptors are scarce.
+    scarce_from: Option<usize>,
     /// How many sockets are open.
     open: Arc<AtomicUsize>,
 }
@@ -73,6 +75,12 @@ impl Sockets {
         self.room.open.load(Ordering::Relaxed) <= self.room.most
     }
 
+    /// Returns whether so many sockets are open that queries must give up slow attempts.
+    pub(crate) fn are_scarce(&self) -> bool {
+        let open = self.room.open.load(Ordering::Relaxed);
+        self.room.scarce_from.is_some_and(|from| open >= from)
+    }
+
     /// The sockets.
     fn lock(&self) -> MutexGuard<'_, HashSet<(IpAddr, u16)>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
@@ -86,7 +94,7 @@ impl SocketRoom {
     /// quarter of the files and of the memory, in octets, that the process may
     /// have. None where that is too few to choose from
     /// ([`crate::upstream::udp::idle`]): each query has a socket of its own
-    /// then.
+    /// then. Descriptors are scarce once another eighth of them is in use.
     pub fn within(descriptors: u64, memory: u64, threads: usize) -> Self {
         let few = (descriptors / 4).min(memory / 4 / KERNEL);
         let few = usize::try_from(few).unwrap_or(usize::MAX);
@@ -94,11 +102,14 @@ impl SocketRoom {
         // Fewer are not worth keeping: those of one upstream that each thread
         // chooses from, and as many as one does that wait for answers.
         let least = threads.saturating_add(1).saturating_mul(MIN_IDLE);
+        let most = match few.min(threads.saturating_mul(EACH)) {
+            few if few < least => 0,
+            enough => enough,
+        };
+        let eighth = usize::try_from(descriptors / 8).ok();
         Self {
-            most: match few.min(threads.saturating_mul(EACH)) {
-                few if few < least => 0,
-                enough => enough,
-            },
+            most,
+            scarce_from: eighth.map(|eighth| most.saturating_add(eighth)),
             open: Arc::default(),
         }
     }
@@ -172,7 +183,7 @@ mod tests {
     fn the_sockets_of_all_share_the_room() {
         let room = SocketRoom {
             most: 2,
-            open: Arc::default(),
+            ..SocketRoom::default()
         };
         let (one, other) = (Sockets::new(room.clone()), Sockets::new(room));
         let registration: Vec<_> = (4000..4003)

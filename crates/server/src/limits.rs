@@ -99,13 +99,16 @@ impl Default for Limits {
 
 impl Limits {
     /// The defaults under a limit of `descriptors` open files: a quarter of
-    /// them is for clients, the rest for upstreams, logs and Docker.
+    /// them is for connections of clients. As many queries may wait, because
+    /// each needs no more than two sockets when descriptors are scarce.
     pub fn within_descriptors(descriptors: u64) -> Self {
         let default = Self::default();
         let share = usize::try_from(descriptors / 4)
             .unwrap_or(usize::MAX)
             .max(4);
         Self {
+            pending: default.pending.min(share),
+            pending_per_client: default.pending_per_client.min(share / 2),
             connections: default.connections.min(share),
             connections_per_client: default.connections_per_client.min(share),
             ..default
@@ -174,6 +177,14 @@ mod tests {
         assert_eq!(small.encrypted, 533);
         assert_eq!(small.connections, default.connections);
         assert_eq!(default.within_memory(0).pending, MIN_PENDING);
+    }
+
+    #[test]
+    fn few_descriptors_limit_waiting_queries() {
+        for (descriptors, expected) in [(0, (4, 2)), (1024, (256, 128)), (4096, (1024, 512))] {
+            let limits = Limits::within_descriptors(descriptors).within_memory(u64::MAX);
+            assert_eq!((limits.pending, limits.pending_per_client), expected);
+        }
     }
 
     #[test]

@@ -8,6 +8,9 @@
 //! Neither is an attempt given up that is under way when the client has to be
 //! told that there is no answer: a resolver that does not know a name yet may
 //! need longer, and what it says is kept for the next client.
+//!
+//! Each attempt holds a socket. While descriptors are scarce, a query therefore keeps only its
+//! oldest and its newest attempt, and none goes on in the background.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -19,6 +22,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use portolan_proto::Message;
 use portolan_proto::Rcode;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio::time::timeout_at;
 
@@ -75,7 +79,7 @@ pub(crate) struct Race<'a, L> {
     pub(crate) late: Option<L>,
 }
 
-/// The attempts that wait for an answer: one as a rule, and never many.
+/// The attempts that wait for an answer, oldest first: one as a rule, and never many.
 #[derive(Default)]
 struct Running(Vec<BoxFuture<'static, Ended>>);
 
@@ -158,6 +162,9 @@ impl<L: KeepLate> Race<'_, L> {
                 });
                 let until = self.until(at);
                 let (asked, question) = (Arc::clone(upstream), Arc::clone(self.question));
+                if running.0.len() > 1 && self.context.sockets.are_scarce() {
+                    running.0.truncate(1);
+                }
                 running.0.push(Box::pin(async move {
                     let exchange = asked.ask(&question, options, begun, until);
                     (number, attempt.upstream, exchange.await)
@@ -273,7 +280,7 @@ impl<L: KeepLate> Race<'_, L> {
         let Some(late) = self.late.clone() else {
             return;
         };
-        let Some(place) = self.hedging.background() else {
+        let Some(place) = self.background() else {
             return;
         };
         let failover = self.failover.to_vec();
@@ -288,6 +295,12 @@ impl<L: KeepLate> Race<'_, L> {
                 }
             }
         });
+    }
+
+    /// Returns a permit for attempts to go on in the background, if they can be afforded.
+    fn background(&self) -> Option<OwnedSemaphorePermit> {
+        let permit = self.hedging.background();
+        permit.filter(|_| !self.context.sockets.are_scarce())
     }
 
     /// The error of attempts that have not ended at the deadline.
@@ -313,7 +326,7 @@ impl<L: KeepLate> Race<'_, L> {
             return;
         }
         let hedging = Arc::clone(self.hedging);
-        let Some(place) = hedging.background() else {
+        let Some(place) = self.background() else {
             return;
         };
         let failover = self.failover.to_vec();
@@ -369,7 +382,7 @@ impl Running {
             });
             match found {
                 Some((index, ended)) => {
-                    drop(self.0.swap_remove(index));
+                    drop(self.0.remove(index));
                     Poll::Ready(Some(ended))
                 }
                 None if self.0.is_empty() => Poll::Ready(None),
