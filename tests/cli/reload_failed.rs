@@ -6,6 +6,8 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use anyhow::ensure;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
@@ -166,4 +168,55 @@ fn ensure_as_before(site: &Site) -> anyhow::Result<()> {
         site.metrics()
     );
     Ok(())
+}
+
+#[test]
+fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyhow::Result<()> {
+    const GOOD: &str = ".:@dns {\n bind 127.0.0.1\n whoami\n}\n";
+    let mut site = Site::start(GOOD)?;
+    let directory = site.process.directory().to_owned();
+    mkfifo(&directory.join("pipe"), Mode::S_IRWXU)?;
+    let reload = |case: &str| {
+        let count = |text: &str| site.count(text);
+        let ends = || count("old configuration stays") + count("Reloading complete");
+        let (before, refusals) = (ends(), count("not a regular file"));
+        site.process.signal(Signal::SIGUSR1)?;
+        let refused =
+            wait_for(|| (ends() > before && count("not a regular file") > refusals).then_some(()));
+        ensure!(refused.is_some(), "{case}: {}", site.output());
+        Ok(())
+    };
+    for (scheme, directive) in [
+        ("tls", "tls pipe pipe"),
+        ("tls", "tls {\n traefik pipe\n }"),
+        (
+            "tls",
+            "tls self {\n client_auth require_and_verify\n client_ca pipe\n }",
+        ),
+        ("dns", "loadbalance weighted pipe"),
+        ("dns", "forward . ./pipe"),
+        ("dns", "forward . tls://127.0.0.1:@metrics {\n tls pipe\n }"),
+        ("dns", "k8s_gateway a.test {\n kubeconfig pipe\n }"),
+        ("dns", "import pipe"),
+    ] {
+        let block = format!("{scheme}://.:@ready {{\n bind 127.0.0.1\n {directive}\n}}\n");
+        site.rewrite(&format!("{GOOD}{block}"))?;
+        reload(directive)?;
+    }
+    let corefile = directory.join("Corefile");
+    fs::rename(directory.join("pipe"), &corefile)?;
+    reload("the Corefile")?;
+
+    fs::remove_file(corefile)?;
+    let completed = site.count("Reloading complete");
+    site.rewrite(GOOD)?;
+    site.process.signal(Signal::SIGUSR1)?;
+    site.await_count("Reloading complete", completed + 1)?;
+    site.end()
+}
+
+#[test]
+fn the_configuration_may_come_from_a_pipe_at_first() -> anyhow::Result<()> {
+    let arguments = ["check", "-conf", "/dev/stdin"];
+    super::site::run_with_input(&arguments, &[], ".:5354 {\n whoami\n}\n")?.ensure_code(0)
 }

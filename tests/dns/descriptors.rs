@@ -1,25 +1,28 @@
 //! A process that may open few files.
 
+use std::fs;
 use std::io::Write as _;
 use std::net::TcpStream;
+use std::net::UdpSocket;
 use std::time::Duration;
 
-use hickory_proto::op::ResponseCode;
+use anyhow::ensure;
+use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::client::Client;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
+use portolan_testkit::process::wait_for;
 
-use super::answer::rcode;
+use super::answer::{addresses, ips, rcode};
 use super::server::Server;
 use super::upstream::Upstream;
 
-/// How many files it may have open.
-const DESCRIPTORS: &str = "64";
-
-/// The server, under the limit.
-fn launch() -> Launch {
-    let script = format!("ulimit -n {DESCRIPTORS} && exec \"$0\"");
+/// The server, with a limit on open files.
+fn launch(descriptors: u32) -> Launch {
+    let script = format!("ulimit -n {descriptors} && exec \"$0\"");
     Launch::new("/bin/sh")
         .args(["-c", &script, env!("CARGO_BIN_EXE_portolan")])
         .file("hosts", "192.0.2.1 local.test\n")
@@ -32,7 +35,7 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
         ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = Server::launch(launch, &corefile)?;
+    let server = Server::launch(|| launch(64), &corefile)?;
     // Those that are turned away count as well. Every second says something,
     // and never goes on.
     let open: Vec<_> = (0..300)
@@ -66,5 +69,94 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
     let spent = (server.cpu_seconds()? - used) / start.elapsed().as_secs_f64();
     eprintln!("300 connections for 64 files: {spent:.3} of a processor");
     assert!(spent < 0.1, "{spent} of a processor");
+    Ok(())
+}
+
+#[test]
+fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result<()> {
+    const ZONES: usize = 1000;
+    let zone = |host: u8| format!("$TTL 60\n@ SOA ns a 1 2 3 4 5\n@ NS ns\nns A 192.0.2.{host}\n");
+    let port = free_port();
+    let block = |n| format!("z{n}.test:{port} {{\n file db{n}\n}}\n");
+    let launch = (0..ZONES).fold(launch(1024), |launch, n| {
+        launch.file(&format!("db{n}"), &zone(1))
+    });
+    let server = launch
+        .corefile(&(0..ZONES).map(block).collect::<String>())
+        .start()?;
+    // On a busy machine, the whole start takes longer than one wait.
+    for n in (0..ZONES).step_by(50) {
+        server.wait_for_line(&format!("z{n}.test."))?;
+    }
+    server
+        .wait_for_line("Portolan-")
+        .or_else(|_| server.wait_for_line("Portolan-"))?;
+    let client = Client::udp(([127, 0, 0, 1], port).into());
+    let await_address = |n: usize, address: &str| {
+        let served = wait_for(|| {
+            let response = client.query(&format!("ns.z{n}.test"), RecordType::A);
+            (addresses(&response.ok()?) == ips(&[address])).then_some(())
+        });
+        ensure!(served.is_some(), "zone {n} lacks {address}");
+        Ok(())
+    };
+    (0..ZONES).try_for_each(|n| await_address(n, "192.0.2.1"))?;
+    // The regular look comes after a minute, so only the watcher can find these changes.
+    for n in [0, ZONES - 1] {
+        fs::write(server.directory().join(format!("db{n}")), zone(2))?;
+        await_address(n, "192.0.2.2")?;
+    }
+
+    let process = format!("/proc/{}", server.pid());
+    let links = fs::read_dir(format!("{process}/fd"))?;
+    let links = links.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+    let instances = links.filter(|link| link.as_os_str() == "anon_inode:inotify");
+    assert_eq!(instances.count(), 1);
+    // UDP workers and the query runtime have a thread for each core.
+    let most = 24 + 2 * std::thread::available_parallelism()?.get();
+    let threads = fs::read_dir(format!("{process}/task"))?.count();
+    eprintln!("{ZONES} zone files: {threads} threads");
+    assert!(threads <= most, "{threads} threads");
+    Ok(())
+}
+
+#[test]
+fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result<()> {
+    let (healthy, silent) = (
+        Upstream::answering(0)?,
+        [Upstream::silent()?, Upstream::silent()?],
+    );
+    let corefile = format!(
+        ".:PORT {{\n forward . {}\n}}\noffice.test:PORT {{\n forward . {} {}\n}}\n",
+        healthy.addr(),
+        silent[0].addr(),
+        silent[1].addr(),
+    );
+    let server = Server::launch(|| launch(512), &corefile)?;
+    let client = UdpSocket::bind("127.0.1.1:0")?;
+    for n in 0..400 {
+        let mut query = Message::query();
+        query.metadata.recursion_desired = true;
+        let name = format!("host{n}.office.test.").parse()?;
+        query.add_query(Query::query(name, RecordType::A));
+        client.send_to(&query.to_vec()?, server.addr())?;
+        if n % 50 == 49 {
+            // Lets the server catch up, so that its socket drops nothing.
+            server.udp().query("first.outside", RecordType::A)?;
+        }
+    }
+    // The silent upstreams are asked again and again for about three seconds.
+    let mut most = 0;
+    for n in 0..30 {
+        let name = format!("n{n}.outside");
+        let response = server.udp().query(&name, RecordType::A)?;
+        assert_eq!(rcode(&response), ResponseCode::NoError, "{name}");
+        let open = fs::read_dir(format!("/proc/{}/fd", server.process().pid()))?;
+        most = most.max(open.count());
+        pause(Duration::from_millis(100));
+    }
+    let sent: usize = silent.iter().map(Upstream::count).sum();
+    assert!(sent > 128, "only {sent} queries were sent");
+    assert!(most < 256, "{most} open files");
     Ok(())
 }

@@ -6,6 +6,9 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::process::PATIENCE;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::process::wait_for;
+use std::fs::File;
+use std::io::Write as _;
 use std::time::Duration;
 
 use super::answer::addresses;
@@ -273,4 +276,44 @@ fn a_changed_file_is_served_soon() -> anyhow::Result<()> {
         assert!(start.elapsed() < PATIENCE, "{found:?}, {gone}");
         pause(Duration::from_millis(20));
     }
+}
+
+#[test]
+fn a_file_is_not_served_until_its_writer_closes_it() -> anyhow::Result<()> {
+    let server = Server::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n192.0.2.1 b.test\n")?;
+    let is_served = |address: &str| {
+        let response = server.udp().query("b.test", RecordType::A);
+        response.is_ok_and(|response| addresses(&response) == ips(&[address]))
+    };
+    let path = server.process().directory().join("hosts");
+    // The first change shows that the file is being watched.
+    std::fs::write(&path, "192.0.2.2 a.test\n192.0.2.2 b.test\n")?;
+    assert!(wait_for(|| is_served("192.0.2.2").then_some(())).is_some());
+
+    let mut file = File::create(&path)?;
+    file.write_all(b"192.0.2.3 a.test\n")?;
+    for _ in 0..20 {
+        assert!(is_served("192.0.2.2"), "{}", server.output());
+        pause(Duration::from_millis(50));
+    }
+    file.write_all(b"192.0.2.3 b.test\n")?;
+    drop(file);
+    assert!(wait_for(|| is_served("192.0.2.3").then_some(())).is_some());
+    Ok(())
+}
+
+#[test]
+fn a_file_that_is_never_closed_is_served_in_the_end() -> anyhow::Result<()> {
+    let server = Server::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n")?;
+    let path = server.process().directory().join("hosts");
+    let mut file = File::options().append(true).open(path)?;
+    file.write_all(b"192.0.2.2 b.test\n")?;
+    let is_served = || {
+        let response = server.udp().query("b.test", RecordType::A).ok()?;
+        (addresses(&response) == ips(&["192.0.2.2"])).then_some(())
+    };
+    // The server waits for ten seconds, which may use up the patience of one call.
+    let served = wait_for(is_served).or_else(|| wait_for(is_served));
+    assert!(served.is_some(), "{}", server.output());
+    Ok(())
 }

@@ -28,7 +28,7 @@ fn threads_that_answer_go_before_those_that_read_sources() -> anyhow::Result<()>
         bail!("{seen:?}");
     };
     // What tells of changes of files is as nice as the thread that starts it.
-    for (name, niceness) in seen.iter().filter(|(name, _)| !name.starts_with("notify")) {
+    for (name, niceness) in seen.iter().filter(|(name, _)| *name != "file-watcher") {
         let expected = if name == "control" { own + 10 } else { *own };
         ensure!(niceness.iter().all(|it| *it == expected), "{seen:?}");
     }

@@ -5,7 +5,6 @@ use std::fs;
 use std::fs::File;
 use std::fs::Metadata;
 use std::io;
-use std::io::Read as _;
 use std::io::Seek as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -34,7 +33,7 @@ pub(crate) struct Stamp {
 impl OpenFiles {
     /// What is in a file.
     pub(crate) fn read(&mut self, path: &Path) -> Result<Vec<u8>, LoadError> {
-        let read = match File::open(path) {
+        let read = match portolan_text::file::open(path) {
             Ok(file) => {
                 let read = read_all(&file);
                 // certbot renews by turning a link, which an open file would hide.
@@ -84,11 +83,7 @@ impl Stamp {
 /// Reads a file from its beginning.
 fn read_all(mut file: &File) -> io::Result<Vec<u8>> {
     file.rewind()?;
-    let mut octets = Vec::new();
-    if file.take(MAX_FILE + 1).read_to_end(&mut octets)? as u64 > MAX_FILE {
-        return Err(io::ErrorKind::FileTooLarge.into());
-    }
-    Ok(octets)
+    portolan_text::file::read_to_limit(file, MAX_FILE)
 }
 
 /// Most octets of a file: room for a thousand certificates of Traefik's.

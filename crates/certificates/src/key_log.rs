@@ -21,6 +21,8 @@ impl KeyFile {
             .create(true)
             .append(true)
             .mode(0o600)
+            // A named pipe without a reader would block.
+            .custom_flags(libc::O_NONBLOCK)
             .open(path)
             .map(Self)
     }

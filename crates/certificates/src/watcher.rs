@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -92,7 +93,7 @@ impl Watcher {
     /// # Errors
     ///
     /// If the origin is new and cannot be loaded although it `is_required`. That of
-    /// [a proxy](Origin::is_proxy) never is.
+    /// [a proxy](Origin::is_proxy) never is. A named pipe is always an error.
     pub fn follow(
         self: &Arc<Self>,
         origin: Origin,
@@ -102,6 +103,9 @@ impl Watcher {
             return Ok(known);
         }
         let (store, mut errors) = Store::load(origin);
+        if let Some(pipe) = errors.iter().position(is_pipe) {
+            return Err(errors.swap_remove(pipe));
+        }
         if is_required
             && !store.origin().is_proxy()
             && let Some(error) = errors.pop()
@@ -216,6 +220,15 @@ impl Watcher {
         stores.retain(|store| store.strong_count() > 0);
         stores.iter().filter_map(Weak::upgrade).collect()
     }
+}
+
+/// Returns whether a file is a named pipe. Unlike a missing file, or the directory or null device
+/// that a container gets in its place, a pipe is not worth waiting for.
+fn is_pipe(error: &LoadError) -> bool {
+    let LoadError::Unreadable(path, _) = error else {
+        return false;
+    };
+    path.metadata().is_ok_and(|it| it.file_type().is_fifo())
 }
 
 /// Takes a lock. A panic elsewhere leaves the lists as good as they were.

@@ -1,10 +1,9 @@
 //! Files that hold secrets: read whole, up to a bound.
 
-use std::fs;
-use std::fs::File;
 use std::io;
-use std::io::Read as _;
 use std::path::Path;
+
+use portolan_text::file;
 
 /// Why a file cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -22,17 +21,11 @@ pub(crate) enum ReadError {
 
 /// Reads a file that is not too long.
 pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
-    if !fs::metadata(path)?.is_file() {
-        return Err(ReadError::NotRegular);
-    }
-    let mut octets = Vec::new();
-    File::open(path)?
-        .take(MAX_FILE_LENGTH + 1)
-        .read_to_end(&mut octets)?;
-    if octets.len() as u64 > MAX_FILE_LENGTH {
-        return Err(ReadError::TooLarge);
-    }
-    Ok(octets)
+    file::read(path, MAX_FILE_LENGTH).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => ReadError::TooLarge,
+        _ if file::is_not_regular(&error) => ReadError::NotRegular,
+        _ => ReadError::Io(error),
+    })
 }
 
 /// So long, in octets, may a file with secrets be.

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::Reporter;
-use tokio::task;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::blocking::blocking;
 use crate::paths;
 use crate::paths::Listing;
 use crate::points::Points;
@@ -34,6 +34,7 @@ use crate::state::PathFault;
 use crate::stopped::Stopped;
 use crate::target::Target;
 use crate::watch::Watcher;
+use crate::watch::Writers;
 
 /// Keeps looking at files.
 #[derive(Debug)]
@@ -116,6 +117,11 @@ impl Follower {
     /// Returns what the last look found wrong.
     pub(crate) fn faults(&self) -> Vec<PathFault> {
         self.files.faults()
+    }
+
+    /// Returns whether the last look left a file unread because a program is writing it.
+    pub(crate) fn is_being_written(&self, path: &str) -> bool {
+        self.files.is_being_written(path)
     }
 
     /// Returns whether the last look found a subdirectory at this path.
@@ -225,9 +231,10 @@ impl Follower {
             return Ok(Vec::new());
         }
         let (max_size, takes_parts) = (self.target.max_size, self.target.takes_parts);
+        let writers = self.watcher.writers();
         let attempts: Vec<_> = blocking(move || {
             let attempt = |order: ReadOrder| {
-                let (outcome, parsed) = attempt(&order, max_size, takes_parts, &parse);
+                let (outcome, parsed) = attempt(&order, max_size, takes_parts, &writers, &parse);
                 (order, outcome, parsed)
             };
             orders.into_iter().map(attempt).collect()
@@ -286,9 +293,15 @@ fn attempt<P>(
     order: &ReadOrder,
     max_size: u64,
     takes_parts: bool,
+    writers: &Writers,
     parse: &impl Fn(&str, &[u8]) -> P,
 ) -> (Outcome, Option<P>) {
+    let is_writing = || writers.is_writing(Path::new(&*order.path), clock());
+    if is_writing() {
+        return (Outcome::OpenForWriting, None);
+    }
     match read(order, max_size, takes_parts) {
+        Ok(_) if is_writing() => (Outcome::OpenForWriting, None),
         Ok(Reading::Unsettled) => (Outcome::Unsettled, None),
         Ok(Reading::Unchanged(seen)) => (Outcome::Read(seen), None),
         Ok(Reading::Changed { seen, text }) => {
@@ -301,13 +314,6 @@ fn attempt<P>(
         Err(ReadError::Io(error)) => (Outcome::Failed(error.into()), None),
         Err(ReadError::TooLarge(_)) => (Outcome::Failed(Fault::TooLarge), None),
     }
-}
-
-/// Does work that blocks.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Stopped> {
-    task::spawn_blocking(work).await.map_err(Stopped::BrokenOff)
 }
 
 /// The time, as tests may set it.

@@ -16,16 +16,19 @@
 //!   keep although it is gone, and when to look again.
 //! - `read` reads one file within bounds and tells a finished file from one
 //!   that is still being written.
-//! - `watch` wakes the task when the operating system reports a change.
+//! - `watch` wakes the task when the operating system reports a change. All tasks share the
+//!   one instance in `inotify`.
 //! - `follow` drives all of it for a task.
 //! - `problems` describes what is wrong with a path, for the problem registry.
 
 #![forbid(unsafe_code)]
 
+mod blocking;
 #[cfg(test)]
 mod fixture;
 mod follow;
 pub mod hosts;
+mod inotify;
 mod outlet;
 mod paths;
 mod points;
@@ -36,6 +39,7 @@ mod stopped;
 mod target;
 pub mod traefik;
 mod watch;
+mod write_watch;
 pub mod zones;
 
 pub use hosts::Config;
@@ -43,3 +47,4 @@ pub use hosts::Families;
 pub use hosts::HostsTask;
 pub use hosts::InlineLine;
 pub use outlet::Handle;
+pub use write_watch::WriteWatch;

@@ -9,7 +9,9 @@
 //! that exists, and the file itself are the points to watch.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::collections::VecDeque;
+use std::ffi::OsStr;
 use std::ffi::OsString;
 use std::fs;
 use std::fs::Metadata;
@@ -26,7 +28,17 @@ use crate::paths::pattern_base;
 /// Places to watch, each with its device and inode: a place that was replaced
 /// by another of the same path has to be watched anew.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Points(BTreeMap<PathBuf, (u64, u64)>);
+pub(crate) struct Points(BTreeMap<PathBuf, Point>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Point {
+    identity: (u64, u64),
+    /// The entries of a directory whose changes matter.
+    names: BTreeSet<OsString>,
+}
+
+/// The name that stands for all entries of a directory. No file can have it.
+pub(crate) const ANY_NAME: &str = "/";
 
 // === impl Points ===
 
@@ -55,9 +67,15 @@ impl Points {
         self.0.keys().map(PathBuf::as_path)
     }
 
+    /// Returns the entries of a place whose changes matter, which may be [`ANY_NAME`].
+    pub(crate) fn names(&self, place: &Path) -> impl Iterator<Item = &OsStr> {
+        let names = self.0.get(place).into_iter().flat_map(|it| &it.names);
+        names.map(OsString::as_os_str)
+    }
+
     /// Adds what one path depends on: walks it from the top and follows
     /// symbolic links as the kernel does.
-    fn follow_path(&mut self, path: &Path) {
+    pub(crate) fn follow_path(&mut self, path: &Path) {
         let Ok(path) = std::path::absolute(path) else {
             return;
         };
@@ -73,11 +91,11 @@ impl Points {
             let place = at.join(&next);
             let Ok(metadata) = fs::symlink_metadata(&place) else {
                 // Whatever appears here later, it begins with this directory.
-                self.add(&at);
+                self.add(&at, &next);
                 return;
             };
             if metadata.is_symlink() {
-                self.add(&at);
+                self.add(&at, &next);
                 links += 1;
                 let Ok(target) = fs::read_link(&place) else {
                     return;
@@ -94,16 +112,16 @@ impl Points {
             } else if metadata.is_dir() {
                 at = place;
             } else {
-                self.add(&at);
+                self.add(&at, &next);
                 self.insert(place, &metadata);
                 return;
             }
         }
         // The path is a directory: what it holds counts, and so does what
         // becomes of itself.
-        self.add(&at);
-        if let Some(parent) = at.parent() {
-            self.add(parent);
+        self.add(&at, ANY_NAME.as_ref());
+        if let Some((parent, name)) = at.parent().zip(at.file_name()) {
+            self.add(parent, name);
         }
     }
 
@@ -127,17 +145,22 @@ impl Points {
         }
     }
 
-    /// Adds a directory.
-    fn add(&mut self, directory: &Path) {
+    /// Adds an entry of a directory.
+    fn add(&mut self, directory: &Path, name: &OsStr) {
         if let Ok(metadata) = fs::metadata(directory) {
             self.insert(directory.to_owned(), &metadata);
+        }
+        if let Some(point) = self.0.get_mut(directory)
+            && !point.names.contains(OsStr::new(ANY_NAME))
+        {
+            point.names.insert(name.to_owned());
         }
     }
 
     /// Adds a place while there is room.
     fn insert(&mut self, place: PathBuf, metadata: &Metadata) {
         if self.0.len() < MAX_POINTS {
-            self.0.insert(place, (metadata.dev(), metadata.ino()));
+            self.0.entry(place).or_default().identity = (metadata.dev(), metadata.ino());
         }
     }
 }

@@ -1,10 +1,8 @@
 //! Reads one file within bounds, and tells whether it is worth taking.
 
-use std::fs::File;
 use std::hash::DefaultHasher;
 use std::hash::Hasher as _;
 use std::io;
-use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
@@ -73,18 +71,19 @@ pub(crate) fn read(
     max_size: u64,
     takes_parts: bool,
 ) -> Result<Reading, ReadError> {
-    let file = File::open(&*order.path)?;
+    let file = portolan_text::file::open(&*order.path)?;
     let stamp = Stamp::of(&file.metadata()?)?;
     if stamp.size > max_size {
         return Err(ReadError::TooLarge(max_size));
     }
-    let mut text = Vec::with_capacity(usize::try_from(stamp.size).unwrap_or_default() + 1);
-    file.take(max_size + 1).read_to_end(&mut text)?;
-    let length = text.len() as u64;
-    if length > max_size {
-        return Err(ReadError::TooLarge(max_size));
-    }
-    let is_short = length < stamp.size;
+    let text = match portolan_text::file::read_to_limit(&file, max_size) {
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+            return Err(ReadError::TooLarge(max_size));
+        }
+        text => text?,
+    };
+    // A writer may have come and gone during the read.
+    let is_short = (text.len() as u64) < stamp.size || Stamp::of(&file.metadata()?)? != stamp;
     let text = portolan_text::decode(text);
     if is_half_written(&text, is_short || !takes_parts, order) {
         return Ok(Reading::Unsettled);

@@ -24,7 +24,7 @@
 //!   grace covers writers that remove and create.
 //! - One within it that cannot be listed says nothing about its own files.
 //! - A file that became empty may be in the middle of truncate and write.
-//! - A file that ends within a line may be half written.
+//! - A file that ends within a line, or is open for writing, may be half written.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -91,6 +91,8 @@ pub(crate) enum Fault {
 pub(crate) enum Outcome {
     /// It is being written.
     Unsettled,
+    /// A program has written to it and has not closed it yet.
+    OpenForWriting,
     /// It was read, and is in effect from now on.
     Read(Seen),
     /// It cannot be read.
@@ -124,6 +126,8 @@ struct Entry {
     loaded: Option<Seen>,
     /// Whether the content in effect is to be read anew.
     forgotten: bool,
+    /// Whether the last attempt to read it found it open for writing.
+    is_open: bool,
     fault: Option<Fault>,
 }
 
@@ -222,13 +226,20 @@ impl Files {
         roots.chain(files).collect()
     }
 
+    /// Returns whether a file is left unread for now because a program is writing it.
+    pub(crate) fn is_being_written(&self, path: &str) -> bool {
+        let entry = self.entries.get(path);
+        entry.is_some_and(|it| it.emptied.is_some() || (it.is_open && it.due.is_some()))
+    }
+
     /// Takes what an order came to.
     pub(crate) fn complete(&mut self, order: &ReadOrder, outcome: Outcome, now: Instant) {
         let Some(entry) = self.entries.get_mut(&order.path) else {
             return;
         };
+        entry.is_open = matches!(outcome, Outcome::OpenForWriting);
         match outcome {
-            Outcome::Unsettled => entry.due = Some(now + RETRY_AFTER),
+            Outcome::Unsettled | Outcome::OpenForWriting => entry.due = Some(now + RETRY_AFTER),
             Outcome::Read(seen) => {
                 entry.due = seen.recent.then(|| now + VERIFY_AFTER);
                 entry.loaded = Some(seen);
@@ -368,6 +379,7 @@ impl Entry {
         if stamp.size == 0 && had_content {
             let since = *self.emptied.get_or_insert(now);
             if now.saturating_duration_since(since) < EMPTY_GRACE {
+                self.due = None;
                 return false;
             }
         } else {

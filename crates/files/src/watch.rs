@@ -5,19 +5,16 @@
 //! one permit stand for any number of them.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use notify::EventKind;
-use notify::RecommendedWatcher;
-use notify::RecursiveMode;
-use notify::Watcher as _;
-use notify::event::AccessKind;
-use notify::event::AccessMode;
+use rustix::io::Errno;
 use tokio::sync::Notify;
-use tokio::task;
 use tokio::time::Instant;
 
+use crate::blocking::blocking;
+use crate::inotify::Subscription;
 use crate::points::Points;
 
 /// Follows a changing set of places.
@@ -30,17 +27,21 @@ pub(crate) struct Watcher {
     /// Places that are watched.
     points: Points,
     /// The subscription to their changes.
-    subscription: Option<RecommendedWatcher>,
+    subscription: Option<Arc<Subscription>>,
     /// Whether the operator was told of the present trouble.
     reported: bool,
 }
+
+/// Tells whether a program is in the middle of writing a watched file.
+#[derive(Clone, Debug)]
+pub(crate) struct Writers(Option<Arc<Subscription>>);
 
 /// Why a change may go unreported.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WatchError {
     /// There is no subscription at all.
     #[error("no change notification: {0}{remedy}", remedy = remedy(.0))]
-    Unavailable(#[source] notify::Error),
+    Unavailable(#[source] io::Error),
     /// Some places are not covered.
     #[error(
         "no change notification for {failed} of {all} places: {cause}{}",
@@ -53,7 +54,7 @@ pub(crate) enum WatchError {
         all: usize,
         /// Why the last of them is not.
         #[source]
-        cause: notify::Error,
+        cause: io::Error,
     },
     /// The thread that does it was ended.
     #[error("no change notification: the attempt was ended")]
@@ -93,19 +94,16 @@ impl Watcher {
     /// for one more look, since nobody watched while it was made. An error is
     /// returned once until the trouble ends.
     ///
-    /// The old subscription ends after the new one has begun. Subscribing anew
-    /// is cheaper than it sounds: places change when a file is replaced, and a
-    /// subscription that is altered instead keeps a trace of each file it ever
-    /// saw.
+    /// The old subscription ends after the new one has begun.
     pub(crate) async fn follow(&mut self, points: Points) -> Result<(), WatchError> {
         if !self.enabled || (self.subscription.is_some() && points == self.points) {
             return Ok(());
         }
         let wake = Arc::clone(&self.wake);
-        let attempt = task::spawn_blocking(move || subscribe(wake, points)).await;
+        let attempt = blocking(move || subscribe(&wake, points)).await;
         let outcome = match attempt {
             Ok(Ok((subscription, points, shortfall))) => {
-                self.subscription = Some(subscription);
+                self.subscription = Some(Arc::new(subscription));
                 self.points = points;
                 self.wake.notify_one();
                 shortfall.map_or(Ok(()), Err)
@@ -120,6 +118,22 @@ impl Watcher {
     /// Returns whether the last attempt to subscribe failed, wholly or in part.
     pub(crate) fn is_failing(&self) -> bool {
         self.reported
+    }
+
+    /// Returns a view of the writers of the places that are watched now.
+    pub(crate) fn writers(&self) -> Writers {
+        Writers(self.subscription.clone())
+    }
+}
+
+// === impl Writers ===
+
+impl Writers {
+    /// Returns whether a program has begun to write a file less than [`WRITER_PATIENCE`] before
+    /// `now`, and has not closed it. Blocks.
+    pub(crate) fn is_writing(&self, path: &Path, now: std::time::Instant) -> bool {
+        let since = self.0.as_ref().and_then(|it| it.written_since(path));
+        since.is_some_and(|since| now.saturating_duration_since(since) < WRITER_PATIENCE)
     }
 }
 
@@ -137,27 +151,12 @@ impl WatchError {
 
 /// Subscribes to the changes of places. Blocks for a moment.
 fn subscribe(
-    wake: Arc<Notify>,
+    wake: &Arc<Notify>,
     points: Points,
-) -> Result<(RecommendedWatcher, Points, Option<WatchError>), notify::Error> {
-    let mut subscription = notify::recommended_watcher(move |event| {
-        if is_worth_a_look(&event) {
-            wake.notify_one();
-        }
-    })?;
-    let mut failed = 0;
-    let mut all = 0;
-    let mut last = None;
-    for place in points.paths() {
-        all += 1;
-        if let Err(error) = subscription.watch(place, RecursiveMode::NonRecursive) {
-            // A place that has just gone is not among the next ones.
-            if !matches!(error.kind, notify::ErrorKind::PathNotFound) {
-                failed += 1;
-                last = Some(error);
-            }
-        }
-    }
+) -> io::Result<(Subscription, Points, Option<WatchError>)> {
+    let (subscription, mut errors) = Subscription::new(&points, wake)?;
+    let (failed, all) = (errors.len(), points.paths().count());
+    let last = errors.pop();
     let shortfall = last.map(|cause| WatchError::Partial { failed, all, cause });
     Ok((subscription, points, shortfall))
 }
@@ -165,26 +164,17 @@ fn subscribe(
 /// What to do about a refusal for lack of room. Linux has a limit for
 /// subscriptions and one for places, and says either with the words of another
 /// trouble (inotify(7)).
-fn remedy(error: &notify::Error) -> &'static str {
-    match &error.kind {
-        notify::ErrorKind::MaxFilesWatch => WATCHES,
-        notify::ErrorKind::Io(error) if error.kind() == io::ErrorKind::StorageFull => WATCHES,
-        notify::ErrorKind::Io(error) if error.raw_os_error() == Some(EMFILE) => INSTANCES,
+fn remedy(error: &io::Error) -> &'static str {
+    match Errno::from_io_error(error) {
+        Some(Errno::NOSPC) => WATCHES,
+        Some(Errno::MFILE) => INSTANCES,
         _ => "",
     }
 }
 
-/// Whether a report means that a file may have changed: reading is reported
-/// too, our own above all.
-fn is_worth_a_look(event: &notify::Result<notify::Event>) -> bool {
-    match event {
-        Ok(event) => match event.kind {
-            EventKind::Access(access) => access == AccessKind::Close(AccessMode::Write),
-            _ => true,
-        },
-        Err(_) => true,
-    }
-}
+/// How long a writer has to close a file. One that takes longer is assumed to keep the file open
+/// for good, and is not waited for again until it has closed it.
+const WRITER_PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long changes have to cease before a look: a writer writes in several
 /// steps.
@@ -200,12 +190,10 @@ const WATCHES: &str = ": raise fs.inotify.max_user_watches, which all processes 
 const INSTANCES: &str =
     ": raise fs.inotify.max_user_instances, which all processes of a user id share";
 
-/// Linux's number for "too many open files" (errno(3)).
-const EMFILE: i32 = 24;
-
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::io::Write as _;
 
     use tempfile::TempDir;
 
@@ -239,16 +227,44 @@ mod tests {
         woken(&watcher).await.expect_err("nothing is new");
     }
 
+    #[tokio::test]
+    async fn watchers_of_one_directory_are_independent() {
+        let dir = TempDir::new().unwrap();
+        let [one, other] = ["one", "other"].map(|name| dir.path().join(name));
+        let (mut first, mut second) = (Watcher::new(true), Watcher::new(true));
+        first.follow(points(&one)).await.unwrap();
+        second.follow(points(&other)).await.unwrap();
+        woken(&first).await.unwrap();
+        woken(&second).await.unwrap();
+        fs::write(&one, "x").unwrap();
+        woken(&first).await.expect("its file has appeared");
+        woken(&second).await.expect_err("that is another file");
+        drop(first);
+        fs::write(&other, "x").unwrap();
+        woken(&second).await.expect("the directory stays watched");
+    }
+
+    #[tokio::test]
+    async fn a_writer_is_waited_for_until_it_closes_the_file_or_takes_too_long() {
+        let dir = TempDir::new().unwrap();
+        let path = dir.path().join("hosts");
+        let mut watcher = Watcher::new(true);
+        watcher.follow(points(&path)).await.unwrap();
+        let (writers, now) = (watcher.writers(), Instant::now().into_std());
+        let mut file = fs::File::create(&path).unwrap();
+        file.write_all(b"first\n").unwrap();
+        assert!(writers.is_writing(&path, now));
+        assert!(!writers.is_writing(&path, now + 2 * WRITER_PATIENCE));
+        drop(file);
+        assert!(!writers.is_writing(&path, now));
+    }
+
     #[test]
     fn each_limit_of_the_system_is_named() {
-        let of_system = |code| notify::Error::io(io::Error::from_raw_os_error(code));
+        let of_system = io::Error::from_raw_os_error;
         for (error, remedy) in [
-            (of_system(EMFILE), "fs.inotify.max_user_instances"),
+            (of_system(24), "fs.inotify.max_user_instances"),
             (of_system(28), "fs.inotify.max_user_watches"),
-            (
-                notify::Error::new(notify::ErrorKind::MaxFilesWatch),
-                "fs.inotify.max_user_watches",
-            ),
         ] {
             let error = WatchError::Unavailable(error).to_string();
             assert!(error.contains(remedy), "{error}");
@@ -271,7 +287,7 @@ mod tests {
         tokio::time::timeout(Duration::from_millis(400), watcher.changed()).await
     }
 
-    fn points(path: &std::path::Path) -> Points {
+    fn points(path: &Path) -> Points {
         let path = path.to_str().unwrap();
         let mut points = Points::default();
         points.follow(path, &paths::list(path, &Selection::ANY));

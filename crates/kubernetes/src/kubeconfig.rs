@@ -1,6 +1,5 @@
 //! One context of a kubeconfig, in YAML or JSON.
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -62,10 +61,8 @@ pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<Context, String> {
 
 /// Reads a file.
 pub(crate) fn file(path: PathBuf) -> Result<File, String> {
-    let mut text = Vec::new();
-    match std::fs::File::open(&path).and_then(|it| it.take(MAX_FILE + 1).read_to_end(&mut text)) {
-        Ok(length) if length as u64 <= MAX_FILE => Ok(File { path, text }),
-        Ok(_) => Err(format!("{}: more than {MAX_FILE} octets", path.display())),
+    match portolan_text::file::read(&path, MAX_FILE) {
+        Ok(text) => Ok(File { path, text }),
         Err(error) => Err(format!("{}: {error}", path.display())),
     }
 }

@@ -3,12 +3,14 @@
 //!
 //! Configuration, hosts files, variables and labels are written by hand, in
 //! any editor. [`decode()`] is the one place that knows how files are saved,
-//! [`words()`] the one that knows how lists are typed.
+//! [`words()`] the one that knows how lists are typed, and [`file`](mod@file) the one that
+//! reads configured files.
 
 #![forbid(unsafe_code)]
 
 mod base64;
 mod decode;
+pub mod file;
 mod odd;
 mod pattern;
 mod percent;

@@ -238,11 +238,14 @@ fn without_bom(text: &[u8]) -> &[u8] {
 
 /// What is in a file.
 fn read(path: &Path) -> Result<Vec<u8>, Fault> {
-    std::fs::read(path).map_err(|error| match error.kind() {
+    portolan_text::file::read(path, MAX_FILE).map_err(|error| match error.kind() {
         io::ErrorKind::IsADirectory => Fault::Directory,
         _ => Fault::Unreadable(error),
     })
 }
+
+/// The size limit of a file of certificates or of a key, in bytes.
+const MAX_FILE: u64 = 16 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,5 @@
 //! Master files on disk: the one place of the crate that reads them. It blocks.
 
-use std::fs::File;
 use std::io;
 use std::io::Read as _;
 use std::path::Path;
@@ -16,10 +15,7 @@ use crate::Source;
 ///
 /// Why it cannot be read.
 pub fn open(path: &Path) -> io::Result<Source> {
-    let file = File::open(path)?;
-    if !file.metadata()?.is_file() {
-        return Err(io::Error::other("not an ordinary file"));
-    }
+    let file = portolan_text::file::open(path)?;
     // One octet more than allowed, so that the reader sees that it is too large.
     let mut octets = Vec::new();
     file.take(MAX_OCTETS as u64 + 1).read_to_end(&mut octets)?;

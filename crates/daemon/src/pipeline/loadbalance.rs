@@ -1,6 +1,5 @@
 //! The `loadbalance` directive: its weights, read and followed.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use portolan_config as config;
 use portolan_config::ServerBlock;
+use portolan_files::WriteWatch;
 use portolan_problems::{Kind, Problem, Reporter};
 use portolan_server::{Finisher, LoadBalance, Weights};
 use tokio_util::sync::CancellationToken;
@@ -17,6 +17,9 @@ use tokio_util::task::TaskTracker;
 use crate::place::Place;
 
 const BAD_WEIGHTS_FILE: Kind = Kind::warning("bad_weights_file");
+
+/// The size limit of a file of weights, in bytes.
+const MAX_FILE: u64 = 16 << 20;
 
 /// What orders the addresses in the responses of a block.
 pub(super) fn finisher(
@@ -58,7 +61,8 @@ fn start(
 /// Reads a file of weights.
 fn read_weights(file: &Path) -> anyhow::Result<Weights> {
     let name = file.display();
-    let text = fs::read_to_string(file).with_context(|| name.to_string())?;
+    let bytes = portolan_text::file::read(file, MAX_FILE).with_context(|| name.to_string())?;
+    let text = String::from_utf8(bytes).with_context(|| name.to_string())?;
     Weights::parse(&text).with_context(|| name.to_string())
 }
 
@@ -66,10 +70,14 @@ fn read_weights(file: &Path) -> anyhow::Result<Weights> {
 /// weights as they are, and is a problem until it is fixed.
 async fn follow_weights(file: Box<Path>, interval: Duration, weights: Arc<ArcSwap<Weights>>) {
     let reporter = Reporter::new();
+    let mut writers = WriteWatch::new(&file).await;
     loop {
         tokio::time::sleep(interval).await;
         let path = file.clone();
-        let read = tokio::task::spawn_blocking(move || read_weights(&path)).await;
+        let read = async { tokio::task::spawn_blocking(move || read_weights(&path)).await };
+        let Some(read) = writers.unless_written(read).await else {
+            continue;
+        };
         match read {
             Ok(Ok(fresh)) => {
                 reporter.replace(BAD_WEIGHTS_FILE, None);

@@ -57,7 +57,15 @@ impl Supervisor {
     pub(super) async fn load(&self) -> Result<Loaded, LoadError> {
         let (origin, port) = (self.origin.clone(), self.port);
         let path = origin.to_string();
-        tokio::task::spawn_blocking(move || origin.load(port))
+        let load = move || {
+            // Only the start reads a pipe. Now it would be empty, or block until it has a writer.
+            if let Some(Err(reason)) = origin.path().map(portolan_text::file::open) {
+                let path = origin.to_string();
+                return Err(LoadError::Read { path, reason });
+            }
+            origin.load(port)
+        };
+        tokio::task::spawn_blocking(load)
             .await
             .unwrap_or_else(|error| {
                 Err(LoadError::Read {

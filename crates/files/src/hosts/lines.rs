@@ -1,9 +1,6 @@
 //! The lines that have a name, or would if they could be read: for people who ask. The files
 //! are read anew for that, as the directive reads them.
 
-use std::fs::File;
-use std::io::Read as _;
-
 use portolan_proto::Name;
 
 use super::Config;
@@ -48,11 +45,9 @@ pub fn lines_with(config: &Config, name: &Name) -> Vec<Line> {
 
 /// The same in one file.
 fn lines_of(path: &str, config: &Config, name: &Name) -> Vec<Line> {
-    let mut text = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_FILE_SIZE).read_to_end(&mut text));
-    if read.is_err() {
+    let Ok(text) = portolan_text::file::read(path, MAX_FILE_SIZE) else {
         return Vec::new();
-    }
+    };
     let lines = text.split(|&octet| octet == b'\n');
     let found = search(lines, config, name).map(|(number, fault)| Line {
         file: Some(path.to_owned()),

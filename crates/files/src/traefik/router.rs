@@ -1,8 +1,5 @@
 //! The router that is for a name: for people who ask. The file is read anew for that.
 
-use std::fs::File;
-use std::io::Read as _;
-
 use portolan_proto::Name;
 
 use super::Config;
@@ -26,12 +23,8 @@ pub fn router_with(config: &Config, path: &str, name: &Name) -> Option<String> {
     parsed.ok()?.found
 }
 
-/// The beginning of a file, which is mostly all of it.
 fn read(path: &str) -> Option<Vec<u8>> {
-    let mut text = Vec::new();
-    let file = File::open(path).ok()?;
-    file.take(MAX_FILE_SIZE).read_to_end(&mut text).ok()?;
-    Some(text)
+    portolan_text::file::read(path, MAX_FILE_SIZE).ok()
 }
 
 #[cfg(test)]

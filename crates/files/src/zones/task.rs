@@ -16,8 +16,8 @@ use tokio_util::task::TaskTracker;
 use tracing::info;
 use tracing::warn;
 
+use crate::blocking::blocking;
 use crate::follow::Follower;
-use crate::follow::blocking;
 use crate::follow::spawn;
 use crate::problems;
 use crate::state::PathFault;
@@ -40,6 +40,8 @@ pub struct ZoneTask {
     follower: Follower,
     /// What is known of each zone, by its apex.
     zones: BTreeMap<Name, Followed>,
+    /// The zones that have changed, and wait for the writer of one of their other files.
+    deferred: BTreeSet<Name>,
     /// The problems of the zones.
     report: Report,
     /// Where the zones go.
@@ -90,6 +92,7 @@ impl ZoneTask {
         let mut task = Self {
             follower,
             zones: BTreeMap::new(),
+            deferred: BTreeSet::new(),
             report: Report::new(Arc::clone(&target)),
             outlet: watch::Sender::default(),
             config,
@@ -143,10 +146,15 @@ impl ZoneTask {
             Some(zone) => zone.file != *file || zone.files.iter().any(|f| texts.contains_key(f)),
             None => true,
         };
-        let orders: Vec<_> = files
+        let is_being_written = |apex: &Name| {
+            let mut files = self.zones.get(apex).into_iter().flat_map(|it| &it.files);
+            files.any(|file| self.follower.is_being_written(file))
+        };
+        let (deferred, orders): (Vec<_>, Vec<_>) = files
             .into_iter()
-            .filter(|(apex, file)| is_new(apex, file))
-            .collect();
+            .filter(|(apex, file)| is_new(apex, file) || self.deferred.contains(apex))
+            .partition(|(apex, _)| is_being_written(apex));
+        self.deferred = deferred.into_iter().map(|(apex, _)| apex).collect();
         let has_changed = before != self.zones.len() || !orders.is_empty();
         let readings = blocking(move || {
             let readings = orders.into_iter().map(|(apex, file)| {

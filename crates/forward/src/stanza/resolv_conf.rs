@@ -80,10 +80,9 @@ impl Followed {
 }
 
 async fn read(path: &Path) -> io::Result<String> {
-    if tokio::fs::metadata(path).await?.len() > MAX_FILE {
-        return Err(io::ErrorKind::FileTooLarge.into());
-    }
-    Ok(String::from_utf8_lossy(&tokio::fs::read(path).await?).into_owned())
+    let path = path.to_owned();
+    let read = tokio::task::spawn_blocking(move || portolan_text::file::read(path, MAX_FILE));
+    Ok(String::from_utf8_lossy(&read.await??).into_owned())
 }
 
 /// The addresses of the `nameserver` lines, on port 53. Other lines are skipped,

@@ -1,9 +1,6 @@
 //! Upstreams as they are written: addresses, host names, files.
 
-use std::fs;
-use std::fs::File;
 use std::io;
-use std::io::Read as _;
 use std::net::IpAddr;
 use std::path::Path;
 use std::path::PathBuf;
@@ -167,17 +164,10 @@ impl UpstreamServer {
     }
 }
 
-/// Reads a file in the form of `resolv.conf`. A device or a pipe could block,
-/// and what is longer is no such file.
+/// Reads a file in the form of `resolv.conf`.
 fn read_resolv_conf(path: &Path) -> io::Result<String> {
-    if !fs::metadata(path)?.is_file() {
-        return Err(io::Error::other("not a regular file"));
-    }
-    let mut text = String::new();
-    File::open(path)?
-        .take(MAX_RESOLV_CONF)
-        .read_to_string(&mut text)?;
-    Ok(text)
+    let bytes = portolan_text::file::read(path, MAX_RESOLV_CONF)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The name servers of a text in the form of `resolv.conf`, with the

@@ -130,7 +130,7 @@ pub(super) fn read_property(
             publish.tls = true;
             publish.authorities = words.take().map(|file| scope.path(&file.text));
             if let Some(path) = &publish.authorities
-                && let Err(error) = std::fs::File::open(path)
+                && let Err(error) = portolan_text::file::open(path)
             {
                 return Err(words.error(format!("{}: {error}", path.display())));
             }

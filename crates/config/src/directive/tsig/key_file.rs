@@ -1,10 +1,9 @@
 //! Files of keys as `tsig-keygen` and `rndc-confgen` write them, in the words of BIND.
 
-use std::fs;
-use std::fs::File;
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::path::Path;
 
+use portolan_text::file;
 use portolan_tsig::Algorithm;
 use portolan_tsig::Key;
 
@@ -23,26 +22,12 @@ pub(super) fn read(path: &Path) -> Result<Vec<Key>, String> {
 
 /// Reads a text that is not too long.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
-    let open = || {
-        let is_file = fs::metadata(path)?.is_file();
-        let mut octets = Vec::new();
-        if is_file {
-            let file = File::open(path)?;
-            file.take(MOST_OCTETS + 1).read_to_end(&mut octets)?;
-        }
-        Ok::<_, std::io::Error>((is_file, octets))
-    };
-    match open() {
-        Err(error) => Err(format!("cannot read the keys: {error}")),
-        Ok((false, _)) => Err("not a regular file".to_owned()),
-        Ok((true, octets)) if octets.len() as u64 > MOST_OCTETS => {
-            Err(format!("larger than {MOST_OCTETS} octets"))
-        }
-        Ok((true, octets)) => {
-            let octets = portolan_text::decode(octets);
-            String::from_utf8(octets).map_err(|_| "not UTF-8".to_owned())
-        }
-    }
+    let octets = file::read(path, MOST_OCTETS).map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => format!("larger than {MOST_OCTETS} octets"),
+        _ if file::is_not_regular(&error) => "not a regular file".to_owned(),
+        _ => format!("cannot read the keys: {error}"),
+    })?;
+    String::from_utf8(portolan_text::decode(octets)).map_err(|_| "not UTF-8".to_owned())
 }
 
 /// The keys of a text; the error has its line.

@@ -1,4 +1,5 @@
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
@@ -137,6 +138,25 @@ async fn what_a_file_includes_is_followed() {
     assert_eq!(running.served("a.test"), Some((1, 1)));
     running.write("rest", "ns A 192.0.2.77\n");
     running.until("a.test", Some((2, 77))).await;
+}
+
+#[tokio::test]
+async fn a_zone_waits_for_the_writer_of_an_included_file() {
+    let top = |serial| format!("$TTL 60\n@ SOA ns a {serial} 2 3 4 5\n@ NS ns\n$INCLUDE rest\n");
+    let files = [("db", &*top(1)), ("rest", "ns A 192.0.2.1\n")];
+    let mut running = Running::one(&files).await.unwrap();
+    running.write("rest", "ns A 192.0.2.22\n");
+    running.until("a.test", Some((2, 22))).await;
+
+    let mut rest = fs::File::create(running.dir.path().join("rest")).unwrap();
+    rest.write_all(b"www A 192.0.2.3\n").unwrap();
+    running.write("db", &top(9));
+    running.zones.mark_unchanged();
+    let changed = timeout(Duration::from_millis(1200), running.zones.changed()).await;
+    assert!(changed.is_err(), "half of the zone is served");
+    rest.write_all(b"ns A 192.0.2.3\n").unwrap();
+    drop(rest);
+    running.until("a.test", Some((9, 3))).await;
 }
 
 #[tokio::test]

@@ -1,0 +1,173 @@
+//! The one inotify instance of the process, and the thread that reads its events.
+//!
+//! All processes of a user share a small number of instances, 128 on many systems. Subscribers
+//! therefore share this one, and each is woken only by the names that it depends on.
+
+mod table;
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+use std::{fs, io, thread};
+
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use rustix::fs::inotify::{self, CreateFlags, Reader, WatchFlags};
+use rustix::io::Errno;
+use tokio::sync::Notify;
+
+use self::table::{Key, Table};
+use crate::points::Points;
+
+/// The events that mean a change. Reading a file causes none of them.
+const CHANGES: WatchFlags = WatchFlags::ATTRIB
+    .union(WatchFlags::CLOSE_WRITE)
+    .union(WatchFlags::CREATE)
+    .union(WatchFlags::DELETE)
+    .union(WatchFlags::DELETE_SELF)
+    .union(WatchFlags::MODIFY)
+    .union(WatchFlags::MOVE)
+    .union(WatchFlags::MOVE_SELF)
+    .union(WatchFlags::EXCL_UNLINK);
+
+/// The most events that are read while the lock is held: the kernel's default queue length.
+const MAX_EVENTS: usize = 16_384;
+
+/// The instance, from its first use to the end of the process.
+static INSTANCE: Mutex<Option<Arc<Instance>>> = Mutex::new(None);
+
+/// The watches of one subscriber. They end when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    instance: Arc<Instance>,
+    id: u64,
+    keys: Vec<Key>,
+    /// The watch descriptor of each place.
+    watches: BTreeMap<PathBuf, i32>,
+}
+
+#[derive(Debug)]
+struct Instance {
+    descriptor: OwnedFd,
+    table: Mutex<Table>,
+}
+
+// === impl Subscription ===
+
+impl Subscription {
+    /// Notifies `wake` of changes to `points`. Also returns an error for each place that cannot be
+    /// watched. Blocks.
+    pub(crate) fn new(points: &Points, wake: &Arc<Notify>) -> io::Result<(Self, Vec<io::Error>)> {
+        let instance = Instance::get()?;
+        let id = instance.lock().begin_subscription();
+        let (mut keys, mut watches, mut errors) = (Vec::new(), BTreeMap::new(), Vec::new());
+        // The lock is not held here, because resolving a path can hang on a network file system.
+        for place in points.paths() {
+            match inotify::add_watch(&instance.descriptor, place, CHANGES) {
+                Ok(watch) => {
+                    watches.insert(place.to_owned(), watch);
+                    keys.push((watch, None));
+                    keys.extend(points.names(place).map(|it| (watch, Some(it.to_owned()))));
+                }
+                // A place that has just gone is not among the next ones.
+                Err(Errno::NOENT) => {}
+                Err(error) => errors.push(error.into()),
+            }
+        }
+        let mut table = instance.lock();
+        table.end_subscription(id, &keys, wake);
+        instance.remove_unused(&mut table);
+        drop(table);
+        let subscription = Self {
+            instance,
+            id,
+            keys,
+            watches,
+        };
+        Ok((subscription, errors))
+    }
+
+    /// Returns when the first write to a file was seen that no close has followed yet. Blocks.
+    pub(crate) fn written_since(&self, path: &Path) -> Option<Instant> {
+        let path = fs::canonicalize(path).ok()?;
+        // A new file has no watch yet, and the directory of a bind-mounted file gets no events.
+        let own = self.watches.get(&path).map(|watch| (*watch, None));
+        let directory = path.parent().and_then(|it| self.watches.get(it));
+        let entry = directory.map(|watch| (*watch, path.file_name().map(OsStr::to_owned)));
+        let mut table = self.instance.lock();
+        // The thread may not have read the event of a write that the caller has already seen.
+        self.instance.read_events(&mut table);
+        let keys = own.into_iter().chain(entry);
+        keys.filter_map(|key| table.written_since(&key)).min()
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut table = self.instance.lock();
+        table.unsubscribe(self.id, &self.keys);
+        self.instance.remove_unused(&mut table);
+    }
+}
+
+// === impl Instance ===
+
+impl Instance {
+    fn get() -> io::Result<Arc<Self>> {
+        let mut shared = INSTANCE.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(instance) = &*shared {
+            return Ok(Arc::clone(instance));
+        }
+        let instance = Arc::new(Self {
+            descriptor: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?,
+            table: Mutex::default(),
+        });
+        let reader = Arc::clone(&instance);
+        let thread = thread::Builder::new().name("file-watcher".to_owned());
+        thread.spawn(move || reader.run())?;
+        *shared = Some(Arc::clone(&instance));
+        Ok(instance)
+    }
+
+    fn run(&self) {
+        loop {
+            let mut readable = [PollFd::new(self.descriptor.as_fd(), PollFlags::POLLIN)];
+            match poll(&mut readable, PollTimeout::NONE) {
+                Ok(_) => self.read_events(&mut self.lock()),
+                Err(nix::Error::EINTR | nix::Error::ENOMEM) => {}
+                // The regular looks still find every change.
+                Err(_) => return,
+            }
+        }
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+    fn read_events(&self, table: &mut Table) {
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut reader = Reader::new(&self.descriptor, &mut buffer);
+        let (now, mut count) = (Instant::now(), 0);
+        while count < MAX_EVENTS || !reader.is_buffer_empty() {
+            let Ok(event) = reader.next() else {
+                return;
+            };
+            let name = event.file_name().map(|it| OsStr::from_bytes(it.to_bytes()));
+            table.handle((event.wd(), name.map(OsStr::to_owned)), event.events(), now);
+            count += 1;
+        }
+    }
+
+    fn remove_unused(&self, table: &mut Table) {
+        for watch in table.take_unused() {
+            // This fails if the kernel has removed the watch together with its file.
+            let _ = inotify::remove_watch(&self.descriptor, watch);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

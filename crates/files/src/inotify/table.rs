@@ -1,0 +1,153 @@
+//! Maps inotify events to subscribers, and tracks which files are being written.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::Instant;
+
+use rustix::fs::inotify::ReadFlags;
+use tokio::sync::Notify;
+
+use crate::points::ANY_NAME;
+
+/// A watch descriptor with the name of a directory entry, or without one for the place itself.
+pub(super) type Key = (i32, Option<OsString>);
+
+/// The most files whose unfinished writes are tracked at a time.
+const MAX_WRITTEN: usize = 16_384;
+
+/// The subscribers and the unfinished writes of an inotify instance.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// Every subscriber of a watch is also listed under the key without a name.
+    subscribers: BTreeMap<Key, BTreeMap<u64, Arc<Notify>>>,
+    /// The time of the first write to each file that has not been closed since.
+    written: BTreeMap<Key, Instant>,
+    /// Watches that have lost their last subscriber.
+    unused: BTreeSet<i32>,
+    /// The number of subscriptions that are adding watches.
+    in_progress: usize,
+    last_id: u64,
+}
+
+// === impl Table ===
+
+impl Table {
+    /// Returns the ID of a subscriber that is about to add watches.
+    pub(super) fn begin_subscription(&mut self) -> u64 {
+        self.in_progress += 1;
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Registers a subscriber that has added its watches.
+    pub(super) fn end_subscription(&mut self, id: u64, keys: &[Key], wake: &Arc<Notify>) {
+        self.in_progress -= 1;
+        for key in keys {
+            let subscribers = self.subscribers.entry(key.clone()).or_default();
+            subscribers.insert(id, Arc::clone(wake));
+            self.unused.remove(&key.0);
+        }
+    }
+
+    /// Removes a subscriber.
+    pub(super) fn unsubscribe(&mut self, id: u64, keys: &[Key]) {
+        for key in keys {
+            let Some(subscribers) = self.subscribers.get_mut(key) else {
+                continue;
+            };
+            subscribers.remove(&id);
+            if subscribers.is_empty() {
+                self.subscribers.remove(key);
+                self.unused.extend(key.1.is_none().then_some(key.0));
+            }
+        }
+    }
+
+    /// Returns the watches to remove. There are none while a subscription is in progress, because
+    /// the kernel may just have given it one of them.
+    pub(super) fn take_unused(&mut self) -> BTreeSet<i32> {
+        match self.in_progress {
+            0 => std::mem::take(&mut self.unused),
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// Returns the time of the first write to a file that has not been closed since.
+    pub(super) fn written_since(&self, key: &Key) -> Option<Instant> {
+        self.written.get(key).copied()
+    }
+
+    /// Handles an event.
+    pub(super) fn handle(&mut self, key: Key, event: ReadFlags, now: Instant) {
+        if event.contains(ReadFlags::QUEUE_OVERFLOW) {
+            self.written.clear();
+            let all = self.subscribers.values().flat_map(BTreeMap::values);
+            return all.for_each(|wake| wake.notify_one());
+        }
+        self.wake(&key);
+        if key.1.is_some() {
+            self.wake(&(key.0, Some(ANY_NAME.into())));
+        }
+        let ends = ReadFlags::CLOSE_WRITE
+            | ReadFlags::DELETE
+            | ReadFlags::MOVED_FROM
+            | ReadFlags::MOVED_TO;
+        if event.contains(ReadFlags::IGNORED) {
+            self.written.retain(|(watch, _), _| *watch != key.0);
+        } else if event.intersects(ends) {
+            self.written.remove(&key);
+        } else if event.contains(ReadFlags::MODIFY) && self.written.len() < MAX_WRITTEN {
+            self.written.entry(key).or_insert(now);
+        }
+    }
+
+    fn wake(&self, key: &Key) {
+        let subscribers = self.subscribers.get(key).into_iter();
+        for wake in subscribers.flat_map(BTreeMap::values) {
+            wake.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_watch_is_removed_with_its_last_subscriber_once_no_subscription_is_in_progress() {
+        let (mut table, wake, keys) = (Table::default(), Arc::default(), [(7, None)]);
+        let [first, second] = [(); 2].map(|()| table.begin_subscription());
+        table.end_subscription(first, &keys, &wake);
+        table.unsubscribe(first, &keys);
+        assert!(table.take_unused().is_empty());
+        table.end_subscription(second, &keys, &wake);
+        assert!(table.take_unused().is_empty());
+        table.unsubscribe(second, &keys);
+        assert_eq!(table.take_unused(), [7].into());
+        assert!(table.subscribers.is_empty());
+    }
+
+    #[test]
+    fn a_write_is_unfinished_until_the_file_is_closed_or_replaced() {
+        let (key, start): (Key, _) = ((7, Some("hosts".into())), Instant::now());
+        for end in [
+            ReadFlags::CLOSE_WRITE,
+            ReadFlags::MOVED_TO,
+            ReadFlags::DELETE,
+            ReadFlags::IGNORED,
+            ReadFlags::QUEUE_OVERFLOW,
+        ] {
+            let mut table = Table::default();
+            table.handle(key.clone(), ReadFlags::MODIFY, start);
+            let later = start + Duration::from_secs(1);
+            table.handle(key.clone(), ReadFlags::MODIFY, later);
+            assert_eq!(table.written_since(&key), Some(start));
+            table.handle(key.clone(), end, later);
+            assert_eq!(table.written_since(&key), None, "{end:?}");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Keeps a file that is read at intervals from being used half written.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::blocking::blocking;
+use crate::points::Points;
+use crate::watch::Watcher;
+
+/// A watch for programs that write one file in place.
+#[derive(Debug)]
+pub struct WriteWatch {
+    path: Arc<Path>,
+    watcher: Watcher,
+}
+
+// === impl WriteWatch ===
+
+impl WriteWatch {
+    /// Starts to watch a file. Where the system reports no changes, no writer is ever seen.
+    pub async fn new(path: &Path) -> Self {
+        let mut watch = Self {
+            path: path.into(),
+            watcher: Watcher::new(true),
+        };
+        watch.follow().await;
+        watch
+    }
+
+    /// Returns the result of `read`, or `None` if a program is writing the file.
+    pub async fn unless_written<T>(&mut self, read: impl Future<Output = T>) -> Option<T> {
+        self.follow().await;
+        if self.is_written().await {
+            return None;
+        }
+        let result = read.await;
+        (!self.is_written().await).then_some(result)
+    }
+
+    /// Watches what the path leads to now.
+    async fn follow(&mut self) {
+        let path = Arc::clone(&self.path);
+        let points = blocking(move || {
+            let mut points = Points::default();
+            points.follow_path(&path);
+            points
+        });
+        if let Ok(points) = points.await {
+            // Changes are found at the usual interval with or without a watch.
+            drop(self.watcher.follow(points).await);
+        }
+    }
+
+    async fn is_written(&self) -> bool {
+        let (writers, path) = (self.watcher.writers(), Arc::clone(&self.path));
+        let now = Instant::now().into_std();
+        let is_writing = blocking(move || writers.is_writing(&path, now));
+        is_writing.await.unwrap_or(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_file_is_not_read_until_its_writer_closes_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("weights");
+        let mut watch = WriteWatch::new(&path).await;
+        let mut file = File::create(&path).unwrap();
+        file.write_all(b"first\n").unwrap();
+        assert_eq!(watch.unless_written(async {}).await, None);
+        drop(file);
+        assert_eq!(watch.unless_written(async {}).await, Some(()));
+    }
+}
