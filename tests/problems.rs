@@ -6,6 +6,7 @@ mod docker;
 mod files;
 mod forward;
 mod kubernetes;
+mod labels;
 mod listeners;
 mod pools;
 mod process;

@@ -18,8 +18,8 @@ use crate::console::house::Engine;
 use crate::console::lists::told;
 use crate::support::{needs, needs_root, skip};
 
-const LABEL: &str = "coredns.host.name";
-const APP: &str = "app.example.org";
+pub(super) const LABEL: &str = "coredns.host.name";
+pub(super) const APP: &str = "app.example.org";
 
 #[test]
 fn each_state_of_an_engine_has_its_own_remedy() -> anyhow::Result<()> {
@@ -361,7 +361,30 @@ fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set(
     })
 }
 
-fn corefile(endpoint: &str, property: &str) -> String {
+#[test]
+fn with_target_container_the_host_address_is_a_problem_while_a_name_uses_it() -> anyhow::Result<()>
+{
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    control.put(FakeContainer::new("c1", LABEL, APP).in_network("lan", "192.168.1.20"));
+    host.enter(|| {
+        let site = Site::start(&corefile(&engine.host(), "target container\nlinger 0s"))?;
+        site.ports.await_address(APP, [192, 168, 1, 20])?;
+        let status = told(&site, "status")?;
+        ensure!(status["state"] == "healthy", "{status:#}");
+        control.run(FakeContainer::new("c2", LABEL, "b.example.org").in_network("host", ""));
+        await_raised(&site, "no_host_address", "HOSTIP")?;
+        add_uplink(&host, "docker0", "172.17.0.1")?;
+        await_raised(&site, "wrong_host_address", "docker0")?;
+        control.stop("c2");
+        await_cleared(&site, "wrong_host_address")
+    })
+}
+
+pub(super) fn corefile(endpoint: &str, property: &str) -> String {
     format!(
         ".:@dns {{\n bind 127.0.0.1\n health 127.0.0.1:@health\n \
          docker-cluster {{\n docker_socket {endpoint}\n {property}\n }}\n}}\n"
@@ -373,7 +396,7 @@ fn socket(engine: &Engine) -> PathBuf {
 }
 
 /// Creates a network with nothing but a loopback interface, or says why it cannot.
-fn isolated_host() -> anyhow::Result<Option<Namespace>> {
+pub(super) fn isolated_host() -> anyhow::Result<Option<Namespace>> {
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(None);
     }
@@ -387,7 +410,7 @@ fn isolated_host() -> anyhow::Result<Option<Namespace>> {
 }
 
 /// Adds an interface that has the default route, and leads nowhere.
-fn add_uplink(host: &Namespace, name: &str, address: &str) -> anyhow::Result<()> {
+pub(super) fn add_uplink(host: &Namespace, name: &str, address: &str) -> anyhow::Result<()> {
     let batch = format!(
         "link add {name} type veth peer name peer\nlink set peer up\nlink set {name} up\n\
          addr add {address}/24 dev {name}\nroute add default dev {name}\n"

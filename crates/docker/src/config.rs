@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use portolan_check::Prober;
 use portolan_feed::Wishes;
+use portolan_proto::Name;
 use portolan_table::LayerId;
 use portolan_target::Public;
 use portolan_text::Selector;
@@ -56,6 +57,8 @@ pub struct Config {
     /// Containers that patterns and the labels of other tools name: those that
     /// match one of these, or all.
     pub only: Vec<Selector>,
+    /// The zones that names must be in. If there are none, only sensitive names are restricted.
+    pub allowed_zones: Vec<Name>,
     /// Whether the labels of Swarm services are read as well.
     pub swarm: bool,
     /// Where names point unless a container says otherwise: the addresses of
@@ -68,6 +71,8 @@ pub struct Config {
     /// Whether names point to the container's own address instead, and in which
     /// networks it is looked for, first one first; none for the one that is its way out.
     pub own_networks: Option<Vec<String>>,
+    /// Counts the engines with names that point to this host. Engines may share it.
+    pub host_users: watch::Sender<usize>,
     /// TTL of records unless a container says otherwise, in seconds.
     pub ttl: u32,
     /// How long the records of a stopped container are kept.
@@ -117,11 +122,13 @@ impl Config {
             nginx_proxy: false,
             derived: None,
             only: Vec::new(),
+            allowed_zones: Vec::new(),
             swarm: false,
             host_ips: watch::channel(host_ips).1,
             host_is_public: false,
             host_is_wan: false,
             own_networks: None,
+            host_users: watch::Sender::default(),
             ttl: DEFAULT_TTL,
             linger: DEFAULT_LINGER,
             keeps_stopped: false,

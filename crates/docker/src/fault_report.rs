@@ -57,6 +57,9 @@ impl FaultReport {
                     Fault::Labels {
                         kind: Kind::Container,
                         ..
+                    } | Fault::Name {
+                        kind: Kind::Container,
+                        ..
                     } | Fault::Address { .. }
                 );
                 if !may_repeat || self.logged.insert(fault.clone()) {
@@ -107,6 +110,10 @@ impl Lines<'_> {
                     shown(name)
                 ),
             ),
+            Fault::Name { .. } => {
+                let Problem { title, detail, .. } = self.problem;
+                self.warn(None, &format!("{title} {detail}"));
+            }
             Fault::Inspection { .. } => self.warn(None, &self.problem.title),
             Fault::UnknownNetwork {
                 wanted,

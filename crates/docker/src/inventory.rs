@@ -104,6 +104,8 @@ pub(crate) struct Inventory {
     ended: Ended,
     /// Containers that had a fault when they were last settled.
     troubled: BTreeSet<Id>,
+    /// Containers that are served with the addresses of this host.
+    host_users: BTreeSet<Id>,
     /// The first container since the last list that was not followed, because there are too many.
     first_ignored: Option<Arc<str>>,
     /// Containers that have bad labels.
@@ -140,6 +142,7 @@ impl Inventory {
             touched: None,
             ended: Ended::default(),
             troubled: BTreeSet::new(),
+            host_users: BTreeSet::new(),
             first_ignored: None,
             mislabeled: Mislabeled::default(),
             clashes: Clashes::default(),
@@ -165,6 +168,11 @@ impl Inventory {
     /// How many running containers and services have labels that cannot be used.
     pub(crate) fn mislabeled_count(&self) -> usize {
         self.mislabeled.count() + self.services.mislabeled_count()
+    }
+
+    /// Returns whether a container or service is served with the addresses of this host.
+    pub(crate) fn uses_host(&self) -> bool {
+        !self.host_users.is_empty() || self.services.uses_host()
     }
 
     /// What people want to know of these notices: a name is gone once no container

@@ -38,6 +38,7 @@ use self::target::read_target;
 pub use self::ttl::MAX_TTL;
 pub use self::ttl::TTL_LABEL;
 use self::ttl::read_ttl;
+use crate::flagged::Flagged;
 use crate::model::Facts;
 use crate::model::Labels;
 use crate::pattern;
@@ -69,6 +70,8 @@ pub(crate) struct Request {
     pub(crate) is_withheld: bool,
     /// What was probably meant, where that is not what is written.
     pub(crate) misspelt: Option<Misspelt>,
+    /// The names that screening has flagged, most important first.
+    pub(crate) flagged: Vec<Flagged>,
     /// What was ignored.
     pub(crate) problems: Problems,
 }

@@ -7,7 +7,8 @@
 //! reconnected. While the engine is away, what is known stays.
 //!
 //! Inside, [`inventory`] decides and does no I/O; [`labels`] and [`records`]
-//! turn labels into rows, [`pattern`] what else is known of a container;
+//! turn labels into rows, [`pattern`] what else is known of a container, and
+//! [`screening`] leaves out the names that are not allowed;
 //! [`session`] is one connection, [`watcher`] the sequence of them; [`client`] speaks to the engine, with `GET` requests only;
 //! [`events`], [`list`], [`inspection`] and [`swarm`] read what it answers.
 //!
@@ -25,6 +26,7 @@ mod error;
 mod events;
 mod failing_check;
 mod fault_report;
+mod flagged;
 mod host_ip;
 mod inspection;
 mod inventory;
@@ -41,6 +43,7 @@ mod problems;
 mod reach;
 mod reasons;
 mod records;
+mod screening;
 mod session;
 mod shown;
 mod socket_watch;

@@ -12,7 +12,7 @@ use portolan_table::Source;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 
-use crate::endpoint::Endpoint;
+use crate::config::Config;
 use crate::fault_report::FaultReport;
 use crate::inventory::Inventory;
 use crate::inventory::Notice;
@@ -40,6 +40,7 @@ pub(crate) struct Outlet {
     state: Arc<watch::Sender<SyncState>>,
     /// Whether the engine is in reach.
     connected: watch::Sender<bool>,
+    host_users: watch::Sender<usize>,
     /// What this engine adds to the gauges.
     share: Share,
     faults: FaultReport,
@@ -68,6 +69,8 @@ struct Share {
     names: i64,
     /// Containers with labels that cannot be used.
     mislabeled: i64,
+    /// Whether some name points to this host.
+    uses_host: bool,
 }
 
 /// Nobody takes changes any more.
@@ -79,19 +82,19 @@ pub(crate) struct TableGone;
 impl Outlet {
     /// An outlet for one engine.
     pub(crate) fn new(
-        endpoint: &Endpoint,
+        config: &Config,
         changes: mpsc::Sender<Batch>,
-        wishes: Option<Wishes>,
         metrics: Families,
         state: watch::Sender<SyncState>,
         connected: watch::Sender<bool>,
     ) -> Self {
-        let endpoint = endpoint.to_string();
+        let endpoint = config.endpoint.to_string();
         let state = Arc::new(state);
         let outlet = Self {
             endpoint,
             changes,
-            wishes,
+            wishes: config.wishes.clone(),
+            host_users: config.host_users.clone(),
             metrics,
             state,
             connected,
@@ -224,6 +227,7 @@ impl Outlet {
             containers: number(inventory.container_count()),
             names: number(inventory.name_count()),
             mislabeled: number(inventory.mislabeled_count()),
+            uses_host: inventory.uses_host(),
         };
         self.share_out(share);
         self.share = share;
@@ -252,6 +256,11 @@ impl Outlet {
         self.metrics
             .mislabeled
             .add(share.mislabeled - old.mislabeled);
+        if share.uses_host != old.uses_host {
+            self.host_users.send_modify(|count| {
+                *count = *count + usize::from(share.uses_host) - usize::from(old.uses_host);
+            });
+        }
     }
 }
 

@@ -5,12 +5,14 @@ mod cause;
 use std::net::IpAddr;
 
 use portolan_check::Probe;
+use portolan_namespace::Sensitive;
 use portolan_problems::{Kind, Problem};
 use portolan_proto::Name;
 
 pub(crate) use self::cause::Cause;
 use crate::endpoint::Endpoint;
 use crate::error::Error;
+use crate::flagged::{Flagged, Verdict};
 use crate::inventory::{AddressFault, Fault, LabelFaults};
 use crate::labels::Misspelt;
 use crate::model;
@@ -26,6 +28,8 @@ pub(crate) const SWARM_FAILS: Kind = Kind::warning("swarm_fails");
 pub(crate) const TARGET_DOWN: Kind = Kind::warning("target_down");
 const TOO_MANY_CONTAINERS: Kind = Kind::warning("too_many_containers");
 const BAD_LABELS: Kind = Kind::notice("bad_labels");
+const NAME_NOT_ALLOWED: Kind = Kind::notice("name_not_allowed");
+const SENSITIVE_NAME: Kind = Kind::info("sensitive_name");
 pub(crate) const NO_CONTAINER_ADDRESS: Kind = Kind::notice("no_container_address");
 pub(crate) const CHECK_SKIPPED: Kind = Kind::notice("check_skipped");
 const AMBIGUOUS_NAME: Kind = Kind::notice("ambiguous_name");
@@ -116,6 +120,12 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
         Fault::Labels {
             kind, name, faults, ..
         } => bad_labels(*kind, name, faults),
+        Fault::Name {
+            kind,
+            name,
+            flagged,
+            ..
+        } => flagged_name(*kind, name, flagged),
         Fault::Address {
             name, zone, fault, ..
         } => within(no_container_address(name, fault), zone.as_ref()),
@@ -175,6 +185,7 @@ fn bad_labels(kind: model::Kind, name: &str, faults: &LabelFaults) -> Problem {
         ignored,
         misspelt,
         zone,
+        ..
     } = faults;
     let what = match ignored.count > 0 && ignored.are_of_variables() {
         true => "variables",
@@ -202,6 +213,38 @@ fn bad_labels(kind: model::Kind, name: &str, faults: &LabelFaults) -> Problem {
         .with_detail(sentences.join(" "))
         .with_remedy(remedy);
     within(problem, zone.as_ref())
+}
+
+fn flagged_name(kind: model::Kind, owner: &str, flagged: &Flagged) -> Problem {
+    let name = flagged.text();
+    let subject = format!("{kind} {owner}: {name}");
+    let owner = format!("{kind} {}", shown(owner));
+    let problem = if let Some((cause, remedy)) = flagged.verdict.refusal() {
+        let title = format!("The {owner} is not allowed the name {name}.");
+        new(NAME_NOT_ALLOWED, subject, title)
+            .with_detail(format!("The name is left out because {cause}."))
+            .with_remedy(remedy)
+    } else {
+        let effect = match flagged.verdict {
+            Verdict::Served(Sensitive::PublicWildcard) => {
+                "Every name below this public suffix points to this host."
+            }
+            Verdict::Served(Sensitive::Wpad) => {
+                "Clients that detect their proxy automatically take its settings from this name."
+            }
+            _ => "Clients that query this name expect their own loopback address.",
+        };
+        let title = format!("The {owner} has the sensitive name {name}.");
+        new(SENSITIVE_NAME, subject, title)
+            .with_detail(effect)
+            .with_remedy(format!(
+                "Remove the name, which may come from a label of the image. If it is intended, \
+                 list {} and the zones of all other container names in label_allowed_zones in \
+                 docker-cluster.",
+                name.trim_start_matches("*.")
+            ))
+    };
+    within(problem, Some(&flagged.name))
 }
 
 fn no_container_address(name: &str, fault: &AddressFault) -> Problem {

@@ -5,7 +5,7 @@
 //! the last list is kept, since a manager without a leader takes long to answer.
 
 mod almost;
-mod witness;
+pub(crate) mod witness;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,13 +60,14 @@ const FRESH: Duration = Duration::from_secs(2);
 /// Questions that may wait for the task.
 const QUESTIONS: usize = 16;
 
-/// Somebody wants to know how long the rows of a container stay.
+/// A request for something that only the inventory knows, with the channel for the reply.
 #[derive(Debug)]
-pub(crate) struct Question {
-    /// Id of the container.
-    id: Arc<str>,
-    /// Takes the answer.
-    told: oneshot::Sender<Option<Instant>>,
+pub(crate) enum Question {
+    /// How long the rows of the container with this id stay.
+    Lingers(Arc<str>, oneshot::Sender<Option<Instant>>),
+    /// Which containers and services are not allowed this name. A list cannot tell, because it
+    /// does not contain variables.
+    LeftOut(Name, oneshot::Sender<Vec<Witness>>),
 }
 
 /// The questions that wait for the task.
@@ -104,6 +105,9 @@ impl Reasons {
     /// The containers and services that have a name, or almost; `None` if the engine does not tell.
     pub async fn about(&self, name: &Name) -> Option<Vec<Witness>> {
         let list = self.list().await?;
+        let mut left_out = self
+            .ask(|told| Question::LeftOut(name.clone(), told))
+            .await?;
         let (mut witnesses, mut hint) = (Vec::new(), None);
         list.for_each(|observed| {
             hint = hint.take().or_else(|| self.unread(observed));
@@ -116,6 +120,11 @@ impl Reasons {
             .iter()
             .filter_map(|it| witness(Kind::Service, name, &it.observed, &config));
         witnesses.extend(found.take(MAX_WITNESSES));
+        // Another label with the same name would not help.
+        witnesses.retain(|it| {
+            matches!(it.reason, Reason::Served(_)) || left_out.iter().all(|other| other.id != it.id)
+        });
+        witnesses.append(&mut left_out);
         if witnesses.is_empty() {
             witnesses.extend(hint);
         }
@@ -129,12 +138,14 @@ impl Reasons {
 
     /// For how long the rows of a container stay that has lost its process.
     pub async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
+        let until = self.ask(|told| Question::Lingers(Arc::clone(id), told));
+        Some(until.await??.saturating_duration_since(now()))
+    }
+
+    async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Question) -> Option<T> {
         let (told, answer) = oneshot::channel();
-        let id = Arc::clone(id);
-        let asked = self.0.questions.send(Question { id, told });
-        asked.await.ok()?;
-        let until = answer.await.ok()??;
-        Some(until.saturating_duration_since(now()))
+        self.0.questions.send(question(told)).await.ok()?;
+        answer.await.ok()
     }
 
     /// The container as a sign of names that are not read. Variables hold passwords, so
@@ -182,7 +193,14 @@ impl Reasons {
 impl Question {
     /// Answers it. Nobody may be waiting any more.
     pub(crate) fn answer(self, inventory: &Inventory) {
-        let _ = self.told.send(inventory.lingers_until(&self.id));
+        match self {
+            Self::Lingers(id, told) => {
+                let _ = told.send(inventory.lingers_until(&id));
+            }
+            Self::LeftOut(name, told) => {
+                let _ = told.send(inventory.left_out(&name).take(MAX_WITNESSES).collect());
+            }
+        }
     }
 }
 

@@ -81,6 +81,21 @@ impl Records {
         )
     }
 
+    /// Returns whether the names get the addresses of this host, given those of the container.
+    pub(crate) fn uses_host(&self, own: &[IpAddr]) -> bool {
+        match self.target.as_deref() {
+            Some(Target::Host) => true,
+            None | Some(Target::Own(_)) => own.is_empty(),
+            Some(Target::Addresses(_) | Target::Public(_) | Target::Alias(_)) => false,
+        }
+    }
+
+    /// Returns whether the label `portolan.target` can contain literal addresses.
+    pub(crate) fn has_literal_target(&self) -> bool {
+        let target = self.target.as_deref();
+        matches!(target, Some(Target::Addresses(_) | Target::Public(_)))
+    }
+
     /// How the addresses are checked, if they are.
     pub(crate) fn check(&self) -> Option<&LabelCheck> {
         self.check.as_deref()

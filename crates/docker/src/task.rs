@@ -48,14 +48,7 @@ impl DockerTask {
         let (state, ready) = watch::channel(SyncState::Starting);
         let (is_connected, connected) = watch::channel(false);
         let config = Arc::new(config);
-        let outlet = Outlet::new(
-            &config.endpoint,
-            changes,
-            config.wishes.clone(),
-            metrics,
-            state,
-            is_connected,
-        );
+        let outlet = Outlet::new(&config, changes, metrics, state, is_connected);
         let (reasons, questions) = Reasons::new(&config, tracker, &cancel);
         let watcher = Watcher::new(config, outlet, questions, tracker.clone(), cancel);
         tracker.spawn(watcher.run());

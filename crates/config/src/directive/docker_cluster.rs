@@ -44,6 +44,7 @@ pub(crate) const FORM: Form = Form::new("docker-cluster").properties(&[
     Property::words("names PATTERN..."),
     Property::words("names_of traefik|caddy|nginx-proxy..."),
     Property::words("only SELECTOR..."),
+    Property::words("label_allowed_zones ZONE..."),
     Property::words("target host|container [NETWORK...]"),
     Property::flag("swarm"),
     Property::word("ttl SECONDS"),
@@ -106,6 +107,9 @@ pub struct DockerCluster {
     /// Containers that patterns and the labels of other tools name: those that
     /// match one of these. Default all.
     pub only: Vec<Selector>,
+    /// The zones that the names of local containers must be in. Default none, which allows all
+    /// names except those that are too dangerous to redirect.
+    pub allowed_zones: Vec<Name>,
     /// Whether the labels of Swarm services are read as well. Default no.
     pub swarm: bool,
     /// TTL in seconds, 0..=2147483647. Default 60.
@@ -241,6 +245,7 @@ pub(crate) fn setup(
         names: Vec::new(),
         own_networks: None,
         only: Vec::new(),
+        allowed_zones: Vec::new(),
         swarm: false,
         ttl: 60,
         fallthrough: None,
@@ -318,6 +323,10 @@ fn read_property(words: &mut Words<'_>, docker: &mut DockerCluster) -> Result<()
         "label" => docker
             .labels
             .extend(words.some()?.iter().map(|token| token.text.clone())),
+        "label_allowed_zones" => {
+            let zones = cluster::read_list(words, values::zones)?;
+            docker.allowed_zones.extend(zones);
+        }
         "ttl" => docker.ttl = read_ttl(words)?,
         "fallthrough" => docker.fallthrough = Some(Fallthrough::read(words)?),
         "unknown_action" => {

@@ -263,6 +263,7 @@ fn what_is_refused() {
             "cluster_secret 0123456789abcdef",
             "set the environment variable CLUSTER_SECRET",
         ),
+        ("label_allowed_zones *.org", "write org"),
         ("max_names 0", "max_names must be between 1 and 10000"),
         ("max_names 10001", "max_names must be between 1 and 10000"),
         ("linger 5", "time: missing unit"),
@@ -288,9 +289,25 @@ fn what_is_refused() {
 }
 
 #[test]
+fn allowed_zones_add_up_and_the_environment_replaces_them() {
+    let text = ". {\n docker-cluster {\n label_allowed_zones a,b\n label_allowed_zones c\n }\n}";
+    for (value, expected) in [("", &["a.", "b.", "c."][..]), ("d, .", &["d.", "."])] {
+        let loaded = load_with(text, &[("LABEL_ALLOWED_ZONES", value)]).expect("accepted");
+        let docker = loaded.config.blocks[0].docker_cluster.as_ref();
+        let zones = docker.expect("docker-cluster").allowed_zones.iter();
+        assert_eq!(zones.map(ToString::to_string).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn a_bad_variable_is_named() {
     for (name, value, fragment) in [
         ("HOSTIP", "x", "invalid HOSTIP env var: x"),
+        (
+            "LABEL_ALLOWED_ZONES",
+            "*.org",
+            "invalid LABEL_ALLOWED_ZONES env var",
+        ),
         ("DOCKER_SOCKET", "x", "invalid DOCKER_SOCKET env var: x"),
         (
             "DNS_UNKNOWN_ACTION",

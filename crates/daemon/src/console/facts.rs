@@ -434,6 +434,11 @@ impl Gathering<'_> {
                 written: docker()?,
                 labels: labels.clone(),
             },
+            Reason::NotAllowed { why, remedy } => Suspicion::LeftOut {
+                cause: "not_allowed",
+                why: why.clone(),
+                remedy,
+            },
             Reason::BadName(text) => Suspicion::BadName { text: text.clone() },
             Reason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => Suspicion::LeftOut {
                 cause: "wrong_label",

@@ -18,6 +18,7 @@ use portolan_proto::Name;
 use portolan_server::LocalLayer;
 use portolan_table::{LayerId, LayerOptions, WildcardDepth};
 use prometheus::Registry;
+use tokio::sync::watch;
 
 use super::answered::{Answered, of_all_names};
 use super::context::Context;
@@ -174,7 +175,12 @@ impl ContainersConfig {
         } else {
             None
         };
-        let report = AddressReport::new(directive.own_networks.is_none());
+        // With `target container`, only the engines know whether any name points to this host.
+        let is_host_used = directive.own_networks.is_none()
+            || directive.host_name.is_some()
+            || !self.servers.is_empty();
+        let host_users = watch::Sender::new(usize::from(is_host_used));
+        let report = AddressReport::of_users(host_users.subscribe());
         let host_ips = ASKER.follow_with(&directive.host, report, context);
         host_name::serve(directive, &self.servers, host_ips.clone(), context).await;
         // Any member may be the one that publishes.
@@ -191,6 +197,7 @@ impl ContainersConfig {
             let config = docker::Config {
                 wishes: wishes.clone(),
                 wishes_all: answered.is_some(),
+                host_users: host_users.clone(),
                 ..config
             };
             engine::follow(config, directive.host.detect, &self.families, context)

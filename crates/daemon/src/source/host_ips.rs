@@ -21,31 +21,60 @@ pub(super) struct Asker {
     pub(super) lost: &'static str,
 }
 
-/// Reports the faults of detected addresses.
-pub(super) struct AddressReport(Option<Reporter>);
+/// Reports the faults of detected addresses. They are problems only while names use the addresses.
+pub(super) struct AddressReport {
+    reporter: Reporter,
+    faults: Vec<Problem>,
+    users: watch::Receiver<usize>,
+}
 
 // === impl AddressReport ===
 
 impl AddressReport {
-    /// Creates a report. Unless names point to this host by default, faults are only logged.
-    pub(super) fn new(is_default_target: bool) -> Self {
-        Self(is_default_target.then(Reporter::new))
-    }
-
-    /// Raises a problem. `log` gets the values of the fields `problem` and `hint`.
-    pub(super) fn raise(&self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
-        match &self.0 {
-            Some(reporter) => {
-                reporter.raise_with(problem, |it| log(Some(it.kind.code), Some(&it.remedy)));
-            }
-            None => log(None, None),
+    /// Creates a report for addresses that are in use while `users` is not zero.
+    pub(super) fn of_users(users: watch::Receiver<usize>) -> Self {
+        Self {
+            reporter: Reporter::new(),
+            faults: Vec::new(),
+            users,
         }
     }
 
-    /// Clears the problems of a kind whose subject `keep` rejects.
-    pub(super) fn retain(&self, kind: Kind, keep: impl Fn(&str) -> bool) {
-        if let Some(reporter) = &self.0 {
-            reporter.retain(kind, keep);
+    /// Records a fault. `log` gets the values of the fields `problem` and `hint`.
+    pub(super) fn raise(&mut self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
+        self.faults
+            .retain(|it| it.kind != problem.kind || it.subject != problem.subject);
+        self.faults.push(problem.clone());
+        if *self.users.borrow() == 0 {
+            return log(None, None);
+        }
+        self.reporter
+            .raise_with(problem, |it| log(Some(it.kind.code), Some(&it.remedy)));
+    }
+
+    /// Clears the faults of a kind whose subject `keep` rejects.
+    pub(super) fn retain(&mut self, kind: Kind, keep: impl Fn(&str) -> bool) {
+        self.faults
+            .retain(|it| it.kind != kind || keep(&it.subject));
+        self.reporter.retain(kind, keep);
+    }
+
+    /// Awaits a future, and meanwhile raises or clears the faults as their users come and go.
+    pub(super) async fn during<T>(&mut self, future: impl Future<Output = T>) -> T {
+        let mut future = std::pin::pin!(future);
+        loop {
+            tokio::select! {
+                output = &mut future => return output,
+                Ok(()) = self.users.changed() => {}
+            }
+            let is_used = *self.users.borrow() > 0;
+            for fault in &self.faults {
+                if is_used {
+                    self.reporter.raise(fault.clone());
+                } else {
+                    self.reporter.clear(fault.kind, &fault.subject);
+                }
+            }
         }
     }
 }
@@ -60,7 +89,8 @@ impl Asker {
         host: &config::HostAddresses,
         context: &Context<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
-        self.follow_with(host, AddressReport::new(true), context)
+        let always_used = watch::channel(1).1;
+        self.follow_with(host, AddressReport::of_users(always_used), context)
     }
 
     /// Follows the addresses as [`follow`](Self::follow) does, with faults going to `report`.
@@ -99,7 +129,7 @@ impl Asker {
     fn follow_own(
         self,
         host: &config::HostAddresses,
-        report: AddressReport,
+        mut report: AddressReport,
         context: &Context<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
         if !host.detect {
@@ -108,11 +138,11 @@ impl Asker {
         let configured = host.addresses.clone();
         let mut found = context.parts.network.addresses();
         let (sender, addresses) = watch::channel(all(&configured, &found.borrow_and_update()));
-        self.report(&addresses.borrow(), &configured, &report);
+        self.report(&addresses.borrow(), &configured, &mut report);
         let follow = async move {
-            while found.changed().await.is_ok() {
+            while report.during(found.changed()).await.is_ok() {
                 let now = all(&configured, &found.borrow_and_update());
-                self.report(&now, &configured, &report);
+                self.report(&now, &configured, &mut report);
                 sender.send_replace(now);
             }
         };
@@ -122,7 +152,7 @@ impl Asker {
     }
 
     /// Logs the addresses, and reports if there are none or a detected one is of no use.
-    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &AddressReport) {
+    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut AddressReport) {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
             report.raise(problems::no_host_address(plugin, lost), |problem, hint| {

@@ -21,8 +21,11 @@ impl Inventory {
     /// Takes the addresses that this host has now: what is served of it gets
     /// them.
     pub(crate) fn handle_host_ips(&mut self, host_ips: Vec<IpAddr>) -> Actions {
-        self.host_ips = host_ips;
         let mut actions = Actions::default();
+        if self.host_ips != host_ips {
+            actions.relist = self.doubt_screening();
+        }
+        self.host_ips = host_ips;
         self.services.tell_all(&self.host_ips, &mut actions);
         for (id, container) in &self.containers {
             if let (Some(served), Some(records)) = (&container.served, &container.records)
@@ -38,6 +41,19 @@ impl Inventory {
             }
         }
         actions
+    }
+
+    /// Marks the containers whose target may have become, or ceased to be, an address of this
+    /// host. Returns whether a list is needed to read labels again.
+    fn doubt_screening(&mut self) -> bool {
+        // A container without any allowed name is not followed.
+        let mut needs_list = self.mislabeled.has_flagged();
+        for container in self.containers.values_mut() {
+            let records = container.records.as_ref();
+            container.is_screening_doubtful = records.is_some_and(Records::has_literal_target);
+            needs_list |= container.is_screening_doubtful;
+        }
+        needs_list
     }
 
     /// Asks again for the addresses of containers that share the network of this one, which

@@ -36,6 +36,8 @@ pub(super) struct Container {
     pub(super) project: Option<Arc<str>>,
     /// Whether it has had another name when they were read.
     pub(super) is_renamed: bool,
+    /// Whether the addresses of this host have changed since its names were screened.
+    pub(super) is_screening_doubtful: bool,
     /// What an inspection told, if that names it.
     pub(super) details: Option<Arc<Details>>,
     /// Whether its aliases may be others by now.
@@ -129,6 +131,7 @@ impl Container {
             records: None,
             project: None,
             is_renamed: false,
+            is_screening_doubtful: false,
             details: None,
             are_details_doubtful: false,
             addresses: None,
@@ -173,6 +176,7 @@ impl Container {
     /// Whether it has to be told what names are made from.
     pub(super) fn lacks_names(&self, config: &Config) -> bool {
         self.records.is_none()
+            || self.is_screening_doubtful
             || self.is_renamed && config.derived.is_some()
             || config.needs_details() && (self.details.is_none() || self.are_details_doubtful)
     }
@@ -186,6 +190,12 @@ impl Container {
     /// Whether it has to be told which addresses it has.
     pub(super) fn lacks_address(&self, config: &Config) -> bool {
         self.has_own_target(config) && (self.addresses.is_none() || self.is_address_doubtful)
+    }
+
+    /// Returns whether it is served with the addresses of this host.
+    pub(super) fn uses_host(&self) -> bool {
+        let own = self.addresses.as_deref().unwrap_or_default();
+        self.served.is_some() && self.records.as_ref().is_some_and(|it| it.uses_host(own))
     }
 
     /// Whether it is known to have nothing to serve.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::faults::{Fault, LabelFaults};
+use super::faults::{LabelFaults, Offender};
 use crate::model::{Action, Event, Id, Kind};
 
 /// Containers with labels that cannot be used, by id.
@@ -30,10 +30,15 @@ impl Mislabeled {
         self.0.values().filter(counts).count()
     }
 
-    /// Returns a fault for each running container.
-    pub(super) fn faults(&self) -> impl Iterator<Item = Fault> {
+    /// Returns whether any container has a flagged name.
+    pub(super) fn has_flagged(&self) -> bool {
+        self.0.values().any(|it| !it.faults.flagged.is_empty())
+    }
+
+    /// Returns the running containers.
+    pub(super) fn offenders(&self) -> impl Iterator<Item = Offender> {
         let running = self.0.iter().filter(|(_, entry)| entry.runs);
-        running.map(|(id, entry)| Fault::Labels {
+        running.map(|(id, entry)| Offender {
             kind: Kind::Container,
             id: Arc::clone(id),
             name: Arc::clone(&entry.name),

@@ -7,11 +7,11 @@ use super::Inventory;
 use super::bounds::MAX_LINGER;
 use super::container::Former;
 use super::faults::LabelFaults;
-use crate::labels;
 use crate::model::Facts;
 use crate::model::Id;
 use crate::model::Process;
 use crate::records::Records;
+use crate::screening;
 
 // === impl Inventory ===
 
@@ -26,6 +26,7 @@ impl Inventory {
             return;
         }
         container.is_renamed = false;
+        container.is_screening_doubtful = false;
         let derived = self.config.derived.as_ref();
         let project = derived.and_then(|derived| derived.unclear_project(facts.labels));
         container.project = project.map(Arc::from);
@@ -37,7 +38,7 @@ impl Inventory {
             details: container.details.as_ref(),
             ..facts
         };
-        let request = labels::read(facts, self.config.wanted());
+        let request = screening::read(facts, &self.config);
         let records = Records::new(&request);
         let count = records.names().len();
         let before = container.records.replace(records);

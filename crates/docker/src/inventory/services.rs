@@ -13,15 +13,15 @@ use std::time::Instant;
 use super::actions::Actions;
 use super::actions::Notice;
 use super::bounds::MAX_LINGER;
-use super::faults::{Fault, LabelFaults};
+use super::faults::{Fault, LabelFaults, Offender};
 use super::teller::Teller;
 use crate::config::Config;
-use crate::labels;
 use crate::labels::MAX_TARGETS;
 use crate::labels::Target;
 use crate::model::Id;
 use crate::model::Kind;
 use crate::records::Records;
+use crate::screening;
 use crate::swarm::Service;
 
 /// The services of a swarm.
@@ -35,6 +35,8 @@ pub(super) struct Services {
     bound: BTreeSet<Id>,
     /// What was wrong in the last list.
     faults: Vec<Fault>,
+    /// The running services of the last list whose labels have faults.
+    offenders: Vec<Offender>,
     /// How many that run have labels that cannot be used.
     mislabeled_count: usize,
 }
@@ -67,6 +69,7 @@ impl Services {
             served: BTreeMap::new(),
             bound: BTreeSet::new(),
             faults: Vec::new(),
+            offenders: Vec::new(),
             mislabeled_count: 0,
         }
     }
@@ -81,6 +84,7 @@ impl Services {
         let mut actions = Actions::default();
         let mut before = std::mem::take(&mut self.served);
         self.faults.clear();
+        self.offenders.clear();
         let bound = std::mem::take(&mut self.bound);
         self.mislabeled_count = 0;
         for service in list.iter().take(MAX_SERVICES) {
@@ -169,6 +173,16 @@ impl Services {
             .sum()
     }
 
+    /// Returns whether a service is served with the addresses of this host.
+    pub(super) fn uses_host(&self) -> bool {
+        let mut served = self.served.values();
+        served.any(|it| it.records.uses_host(&it.addresses))
+    }
+
+    pub(super) fn offenders(&self) -> &[Offender] {
+        &self.offenders
+    }
+
     pub(super) fn faults(&self) -> &[Fault] {
         &self.faults
     }
@@ -182,7 +196,7 @@ impl Services {
     fn read(&mut self, service: &Service) -> Option<Served> {
         let name: Arc<str> = service.observed.name.as_str().into();
         let is_standby = service.tasks.is_empty();
-        let request = labels::read(service.observed.facts(), self.config.wanted());
+        let request = screening::read(service.observed.facts(), &self.config);
         let records = Records::new(&request);
         let networks = records.own_networks(&self.config);
         let follows_nodes = self.bound.contains(&service.observed.id)
@@ -192,7 +206,7 @@ impl Services {
 
         self.mislabeled_count += usize::from(request.problems.count > 0 && !is_standby);
         let faults = LabelFaults::of(request).filter(|_| !is_standby);
-        self.faults.extend(faults.map(|faults| Fault::Labels {
+        self.offenders.extend(faults.map(|faults| Offender {
             kind: Kind::Service,
             id: Arc::clone(&service.observed.id),
             name: Arc::clone(&name),

@@ -52,6 +52,11 @@ impl Inventory {
         let has_left = has_left && container.has_own_target(&self.config);
         let left = container.addresses.as_ref().filter(|_| has_left);
         self.vacant.note(id, left);
+        if container.uses_host() {
+            self.host_users.insert(Arc::clone(id));
+        } else {
+            self.host_users.remove(id);
+        }
         let matters =
             container.process == Process::Running || container.lacks_kept_names(&self.config);
         // An inspection is asked for once, whatever it says.

@@ -11,6 +11,7 @@ use crate::labels;
 use crate::labels::rules;
 use crate::model::Observed;
 use crate::records::Records;
+use crate::screening;
 use crate::shown::shown;
 
 /// The label that gives a container a name, if it has the name. There is none if a pattern
@@ -20,8 +21,7 @@ pub(super) fn label_of(
     observed: &Observed,
     config: &Config,
 ) -> Option<Option<String>> {
-    let wanted = config.wanted();
-    let request = labels::read(observed.facts(), wanted);
+    let request = screening::read(observed.facts(), config);
     let wildcard = name.parent().and_then(|parent| parent.wildcard_child());
     let is_meant = |it: &Name| it == name || Some(it) == wildcard.as_ref();
     request.names.iter().any(is_meant).then(|| {
@@ -35,7 +35,7 @@ pub(super) fn label_of(
 
 /// Whether there is no address that the names of a container could point to.
 pub(super) fn lacks_address(observed: &Observed, config: &Config) -> bool {
-    let request = labels::read(observed.facts(), config.wanted());
+    let request = screening::read(observed.facts(), config);
     let records = Records::new(&request);
     let is_own = records.own_networks(config).is_some();
     records.follows_host() && !is_own && config.host_ips.borrow().is_empty()
@@ -74,7 +74,9 @@ pub(super) fn almost(name: &Name, observed: &Observed, config: &Config) -> Optio
         only: &[],
         ..config.wanted()
     };
-    if !config.only.is_empty() && labels::read(observed.facts(), of_all).names.contains(name) {
+    // The name may also be missing because it is not allowed.
+    let has_name = |wanted| labels::read(observed.facts(), wanted).names.contains(name);
+    if !config.only.is_empty() && has_name(of_all) && !has_name(config.wanted()) {
         let keys = config.only.iter().flat_map(|selector| selector.keys());
         let mut keys: Vec<String> = keys.map(str::to_owned).collect();
         keys.sort_unstable();

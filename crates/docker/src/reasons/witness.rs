@@ -37,6 +37,13 @@ pub enum Reason {
     RuleNotRead,
     /// It would have the name if `only`, which looks at these labels, selected it.
     NotSelected(Vec<String>),
+    /// It asks for the name, or for a wildcard that covers it, and is not allowed to have it.
+    NotAllowed {
+        /// The cause, as a clause that names what is left out.
+        why: String,
+        /// What to do about it.
+        remedy: &'static str,
+    },
     /// It has the name, and there is no address for it.
     NoAddress,
     /// Nobody has the name; this is nginx-proxy, whose variables are not read.

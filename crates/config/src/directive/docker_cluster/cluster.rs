@@ -136,7 +136,7 @@ fn read<T>(
 }
 
 /// Reads the values of a property, each of which may be a list.
-fn read_list<T>(
+pub(super) fn read_list<T>(
     words: &mut Words<'_>,
     parse: impl Fn(&str) -> Result<Vec<T>, String>,
 ) -> Result<Vec<T>, ConfigError> {

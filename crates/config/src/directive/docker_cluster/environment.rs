@@ -42,6 +42,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, position: &Position, docker: &mut Doc
             ),
         }
     }
+    let zones = &mut docker.allowed_zones;
+    Setter { scope, position }.put("LABEL_ALLOWED_ZONES", zones, values::zones);
     apply_host_name(scope, position, docker);
     apply_cluster(scope, position, &mut docker.cluster);
 }

@@ -15,7 +15,7 @@ pub(super) async fn warn(
     mut found: watch::Receiver<Vec<IpAddr>>,
     engine: docker::Endpoint,
     mut sync: watch::Receiver<docker::SyncState>,
-    report: AddressReport,
+    mut report: AddressReport,
 ) {
     let is_synced = |state: &docker::SyncState| *state == docker::SyncState::Synced;
     if sync.wait_for(is_synced).await.is_err() {
@@ -41,7 +41,7 @@ pub(super) async fn warn(
         report.retain(problems::WRONG_HOST_ADDRESS, |subject| {
             wrong.iter().any(|it| it == subject)
         });
-        if found.changed().await.is_err() {
+        if report.during(found.changed()).await.is_err() {
             return;
         }
     }

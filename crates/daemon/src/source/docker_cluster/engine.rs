@@ -32,6 +32,7 @@ pub(super) fn config(
         own_networks: directive.own_networks.clone(),
         derived: names::derived(directive, layer),
         only: directive.only.clone(),
+        allowed_zones: directive.allowed_zones.clone(),
         swarm: directive.swarm,
         ttl: directive.ttl,
         linger: directive.linger,
@@ -64,7 +65,7 @@ pub(super) fn follow(
         prober: Some(context.parts.prober.clone()),
         ..config
     };
-    let report = AddressReport::new(config.own_networks.is_none());
+    let report = AddressReport::of_users(config.host_users.subscribe());
     let failing = config.failing.subscribe();
     let engine = docker::DockerTask::spawn(
         config,

@@ -1,0 +1,78 @@
+//! The names of a container or service that screening has left out or found sensitive.
+
+use portolan_namespace::Sensitive;
+use portolan_proto::Name;
+
+/// A name that is left out, or that is served although it deserves attention.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Flagged {
+    pub(crate) verdict: Verdict,
+    pub(crate) name: Name,
+}
+
+/// What happens to a flagged name. The most important verdict sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Verdict {
+    /// The name is left out because it does not point to this host.
+    Redirected(Sensitive),
+    /// The name is served.
+    Served(Sensitive),
+    /// The name is left out because `label_allowed_zones` does not contain it.
+    OutsideZones,
+}
+
+// === impl Flagged ===
+
+impl Flagged {
+    /// Returns whether this is `name`, or a wildcard that would answer for it.
+    pub(crate) fn covers(&self, name: &Name) -> bool {
+        let parent = self.name.parent().filter(|_| self.name.is_wildcard());
+        self.name == *name || parent.is_some_and(|it| name.is_within(&it) && *name != it)
+    }
+
+    /// Returns the name without its final dot.
+    pub(crate) fn text(&self) -> String {
+        self.name.to_string().trim_end_matches('.').to_owned()
+    }
+}
+
+// === impl Verdict ===
+
+impl Verdict {
+    /// Returns why the name is left out, as a clause, and the remedy. `None` if it is served.
+    pub(crate) fn refusal(self) -> Option<(&'static str, &'static str)> {
+        const OUTSIDE: &str = "Add its zone to label_allowed_zones in docker-cluster, or remove \
+             the name. It may come from a label of the image.";
+        const REDIRECTED: &str = "Remove the name, which may come from a label of the image, or \
+             set portolan.target=host. If it is intended, list its zone and those of all other \
+             container names in label_allowed_zones in docker-cluster.";
+        match self {
+            Self::Served(_) => None,
+            Self::OutsideZones => Some(("it is outside label_allowed_zones", OUTSIDE)),
+            Self::Redirected(Sensitive::PublicWildcard) => Some((
+                "it covers a whole public suffix and its target is not this host",
+                REDIRECTED,
+            )),
+            Self::Redirected(_) => Some((
+                "it is reserved for the loopback address and its target is not this host",
+                REDIRECTED,
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_covers_names_at_any_depth_but_not_its_parent() {
+        let flagged = Flagged {
+            verdict: Verdict::OutsideZones,
+            name: "*.org".parse().unwrap(),
+        };
+        let covers = ["a.org", "a.b.org", "*.org", "org", "a.net"];
+        let covers = covers.map(|name| flagged.covers(&name.parse().unwrap()));
+        assert_eq!(covers, [true, true, true, false, false]);
+    }
+}

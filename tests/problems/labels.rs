@@ -1,0 +1,156 @@
+//! Names that labels may not claim, or that deserve attention.
+
+use anyhow::ensure;
+use portolan_testkit::docker::{FakeContainer, FakeService};
+use portolan_testkit::process::Signal;
+
+use super::docker::{APP, LABEL, add_uplink, corefile, isolated_host};
+use super::{await_cleared, await_raised};
+use crate::cli::site::Site;
+use crate::console::house::Engine;
+use crate::console::lists::told;
+use crate::observe::explain::await_told;
+use crate::publish::site::eventually;
+
+const TARGET: &str = "portolan.target";
+const HOST: [u8; 4] = [192, 0, 2, 10];
+const ELSEWHERE: [u8; 4] = [203, 0, 113, 66];
+const DENY: &str = "unknown_action nxdomain";
+
+#[test]
+fn a_label_cannot_redirect_a_public_suffix_or_localhost() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let names = "*.org,*.co.uk,localhost,a.localhost,app.lan,*.home.arpa,*.me.duckdns.org";
+    engine.run_with("app", &[(LABEL, names), (TARGET, "203.0.113.66")]);
+    let site = engine.serve_with(DENY, "", &[])?;
+    for name in ["app.lan", "a.home.arpa", "a.me.duckdns.org"] {
+        site.ports.await_address(name, ELSEWHERE)?;
+    }
+    for (name, label) in [
+        ("www.example.org", "*.org"),
+        ("example.co.uk", "*.co.uk"),
+        ("localhost", "localhost"),
+        ("a.localhost", "a.localhost"),
+    ] {
+        let title = format!("The container app is not allowed the name {label}.");
+        await_raised(&site, "name_not_allowed", &title)?;
+        ensure!(
+            site.ports.address(name)? != Some(ELSEWHERE.into()),
+            "{name}"
+        );
+        await_left_out(&site, name, label)?;
+    }
+    engine.0.control().stop(&Engine::id("app"));
+    await_cleared(&site, "name_not_allowed")
+}
+
+#[test]
+fn every_source_of_names_is_screened() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let control = engine.0.control();
+    let away = |id, label, value| FakeContainer::new(id, label, value).with(TARGET, "203.0.113.66");
+    control.put(away("c1", "traefik.http.routers.a.rule", "Host(`*.com`)"));
+    control.put(away("c2", "caddy", "*.net"));
+    control.put(away("c3", "a", "b").with_variable("VIRTUAL_HOST=*.de"));
+    control.put(away("c4", "com.docker.compose.service", "web"));
+    control.put(FakeContainer::new("c5", LABEL, "*.fr").with(TARGET, APP));
+    let own = FakeContainer::new("c6", LABEL, "*.nl").with(TARGET, "container");
+    control.put(own.in_network("lan", "192.0.2.6"));
+    let service = FakeService::new("shop", LABEL, "*.eu").with(TARGET, "203.0.113.66");
+    control.put_service(service.on(&[1]));
+    let sources = "swarm\nnames_of traefik caddy nginx-proxy\nnames {service}.localhost";
+    let site = engine.serve_with(&format!("{DENY}\n{sources}"), "", &[])?;
+    for label in [
+        "*.com",
+        "*.net",
+        "*.de",
+        "web.localhost",
+        "*.fr",
+        "*.nl",
+        "*.eu",
+    ] {
+        await_raised(&site, "name_not_allowed", &format!("the name {label}."))?;
+        await_left_out(&site, &label.replace('*', "www.example"), label)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn sensitive_names_at_this_host_are_served_by_a_healthy_server() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("proxy", "*.dev,wpad.lan,app.localhost,*.test");
+    let site = engine.serve_with(DENY, "", &[])?;
+    for name in ["a.dev", "wpad.lan", "app.localhost", "a.test"] {
+        site.ports.await_address(name, HOST)?;
+    }
+    await_raised(
+        &site,
+        "sensitive_name",
+        "proxy has the sensitive name *.dev",
+    )?;
+    await_raised(&site, "sensitive_name", "list wpad.lan and")?;
+    let status = told(&site, "status")?;
+    ensure!(status["state"] == "healthy", "{status:#}");
+    ensure!(site.count("sensitive name") == 2, "{}", site.output());
+    engine.0.control().stop(&Engine::id("proxy"));
+    await_cleared(&site, "sensitive_name")
+}
+
+#[test]
+fn allowed_zones_lift_the_refusal_and_exclude_other_names() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run_with("app", &[(LABEL, "*.dev,app.lan"), (TARGET, "203.0.113.66")]);
+    let with = |zones: &str| {
+        let properties = format!("host_ip 192.0.2.10\n{DENY}\nlabel_allowed_zones {zones}");
+        corefile(&engine.host(), &properties)
+    };
+    let site = Site::start(&with("dev"))?;
+    site.ports.await_address("a.dev", ELSEWHERE)?;
+    await_raised(&site, "name_not_allowed", "the name app.lan")?;
+    await_told(
+        site.ports.health,
+        "name=app.lan",
+        "not_allowed",
+        "Nobody here knows app.lan. Container app has it, and app.lan is left out because it is \
+         outside label_allowed_zones. Clients get NXDOMAIN. -> Add its zone to \
+         label_allowed_zones in docker-cluster, or remove the name. It may come from a label of \
+         the image.",
+    )?;
+    site.rewrite(&with("dev lan"))?;
+    site.process.signal(Signal::SIGHUP)?;
+    site.ports.await_address("app.lan", ELSEWHERE)?;
+    await_cleared(&site, "name_not_allowed")
+}
+
+#[test]
+fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()> {
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    let engine = Engine::start()?;
+    engine.run_with("app", &[(LABEL, "*.dev"), (TARGET, "192.168.1.10")]);
+    host.enter(|| {
+        let site = Site::start(&corefile(&engine.host(), &format!("{DENY}\nlinger 0s")))?;
+        await_raised(&site, "name_not_allowed", "*.dev")?;
+        add_uplink(&host, "eth0", "192.168.1.10")?;
+        site.ports.await_address("a.dev", [192, 168, 1, 10])?;
+        await_cleared(&site, "name_not_allowed")?;
+        host.run(&["ip", "link", "del", "eth0"], "")?;
+        add_uplink(&host, "eth0", "192.168.1.11")?;
+        await_left_out(&site, "a.dev", "*.dev")
+    })
+}
+
+/// Waits until `explain` gives the refusal of `label` as the cause of the answer for `name`.
+fn await_left_out(site: &Site, name: &str, label: &str) -> anyhow::Result<()> {
+    eventually(|| {
+        let explanation = told(site, &format!("explain?name={name}"))?;
+        let clause = format!("{label} is left out because");
+        let is_told = explanation.to_string().contains(&clause);
+        ensure!(
+            explanation["cause"] == "not_allowed" && is_told,
+            "{explanation:#}"
+        );
+        Ok(())
+    })
+}
