@@ -194,6 +194,26 @@ fn records_that_are_ignored_or_not_shared_are_problems_while_they_exist() -> any
 }
 
 #[test]
+fn localhost_is_not_shared_and_a_public_wildcard_of_a_member_is_reported() -> anyhow::Result<()> {
+    let port = free_port();
+    let first = Member::start(1, port, SEEDS)?;
+    let second = Member::start(2, port, SEEDS)?;
+    second.engine.run("a", "a.localhost,*.dev");
+    await_raised(&second.site, "records_host_local", "localhost")?;
+    let title = "host2 has the sensitive name *.dev";
+    await_raised(&first.site, "member_sensitive_name", title)?;
+    first.site.ports.await_address("a.dev", [192, 0, 2, 2])?;
+    let records = told(&first.site, "records")?.to_string();
+    ensure!(
+        records.contains("*.dev") && !records.contains("a.localhost"),
+        "{records}"
+    );
+    first.reload(&format!("{SEEDS}; cluster_allowed_zones dev"))?;
+    await_cleared(&first.site, "member_sensitive_name")?;
+    first.await_healthy()
+}
+
+#[test]
 fn too_many_records_are_a_problem_until_the_limit_is_raised() -> anyhow::Result<()> {
     let port = free_port();
     // The publisher makes the member ask for the names that the other one wants published.

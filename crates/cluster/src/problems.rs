@@ -4,6 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use portolan_problems::{Kind, Problem};
+use portolan_proto::Name;
 
 use crate::config::Seed;
 use crate::gossip::Mismatch;
@@ -23,6 +24,7 @@ pub(crate) const RECORD_LIMIT: Kind = Kind::warning("cluster_record_limit");
 pub(crate) const RECORDS_IGNORED: Kind = Kind::notice("member_records_ignored");
 pub(crate) const SERVICE_CLASH: Kind = Kind::notice("cluster_service_clash");
 pub(crate) const RECORDS_HOST_LOCAL: Kind = Kind::info("records_host_local");
+pub(crate) const SENSITIVE_NAME: Kind = Kind::info("member_sensitive_name");
 pub(crate) const UNPROTECTED: Kind = Kind::info("cluster_unprotected");
 
 /// The directive that configures a member.
@@ -241,6 +243,23 @@ pub(crate) fn records_host_local(records: usize, reason: &str) -> Problem {
             "To share them, use ordinary host names, and addresses that other hosts can reach \
              (not loopback) in host_ip and portolan.target.",
         )
+}
+
+pub(crate) fn sensitive_name(member: &MemberId, name: &Name) -> Problem {
+    let (member, text) = (member.name(), name.to_string());
+    let text = text.trim_end_matches('.');
+    let effect = match name.is_wildcard() {
+        true => "It decides the address of every name below this public suffix.",
+        false => "Clients that detect their proxy automatically take its settings from this name.",
+    };
+    let title = format!("The cluster member {member} has the sensitive name {text}.");
+    problem(SENSITIVE_NAME, member, title)
+        .with_zone(&text.trim_start_matches("*."))
+        .with_detail(effect)
+        .with_remedy(format!(
+            "Remove the name on {member}, where it may come from a label of an image, or list the \
+             zones that members may use in cluster_allowed_zones."
+        ))
 }
 
 pub(crate) fn unprotected(ip: IpAddr) -> Problem {

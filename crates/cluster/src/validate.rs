@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
+use portolan_namespace::Sensitive;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_table::Row;
@@ -37,7 +38,16 @@ pub(crate) fn check(row: &Row, zones: &[Name]) -> Result<(), &'static str> {
             check_target(target).map(|()| target)?
         }
     };
-    if zones.is_empty() || zones.iter().any(|zone| subject.is_within(zone)) {
+    // RFC 6761     if zones.is_empty() || zones6.3: these names stand for the client itself, never for another host.
+    let is_localhost = || {
+        matches!(
+            Sensitive::of(subject),
+            Some(Sensitive::Localhost | Sensitive::BelowLocalhost)
+        )
+    };
+    if zones.is_empty() && is_localhost() {
+        Err("a name in the domain localhost")
+    } else if zones.is_empty() || zones.iter().any(|zone| subject.is_within(zone)) {
         Ok(())
     } else {
         Err(OUTSIDE_ZONES)
@@ -159,6 +169,19 @@ mod tests {
             ptr("1.ip6.arpa", "."),
         ] {
             assert!(check(&row, &[]).is_err(), "{row:?}");
+        }
+    }
+
+    #[test]
+    fn localhost_is_refused_unless_a_zone_allows_it() {
+        for row in [
+            row("localhost", "192.0.2.1"),
+            row("*.localhost", "192.0.2.1"),
+            cname("a.localhost", "b.example"),
+            ptr("1.2.0.192.in-addr.arpa", "a.localhost"),
+        ] {
+            assert!(check(&row, &[]).is_err(), "{row:?}");
+            assert_eq!(check(&row, &["localhost".parse().unwrap()]), Ok(()));
         }
     }
 

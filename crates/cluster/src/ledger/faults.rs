@@ -1,5 +1,8 @@
 //! The lasting faults that the ledger knows of, for problem reports.
 
+use portolan_namespace::Sensitive;
+use portolan_proto::Name;
+
 use super::Ledger;
 use super::member::Member;
 use super::serve::Refusals;
@@ -43,6 +46,21 @@ impl Ledger {
             }
         }
         all
+    }
+
+    /// Returns the online members that may claim any name, because no allowed zones are set.
+    pub(crate) fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
+        let ids = self.members.keys();
+        ids.filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
+    }
+
+    /// Returns the first sensitive name that an online member claims with a valid record.
+    pub(crate) fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
+        let sources = self.online(id)?.set.sources().values();
+        let row = sources
+            .flat_map(|it| &it.rows)
+            .find(|row| Sensitive::of(&row.owner).is_some() && validate::check(row, &[]).is_ok());
+        Some(row?.owner.clone())
     }
 
     fn online(&self, id: &MemberId) -> Option<&Member> {

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use portolan_problems::{Problem, Reporter};
+use portolan_proto::Name;
 
 use super::{ClusterTask, now};
 use crate::advertise;
@@ -26,6 +27,15 @@ pub(super) struct Health {
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
     invalid: BTreeMap<MemberId, Invalid>,
+    sensitive: BTreeMap<MemberId, Searched>,
+}
+
+/// The result of searching the set of a member for a sensitive name.
+#[derive(Debug)]
+struct Searched {
+    /// The epoch and version of the set.
+    version: Option<(u64, u64)>,
+    name: Option<Name>,
 }
 
 #[derive(Debug, Default)]
@@ -110,6 +120,7 @@ impl ClusterTask {
             !invalid.refusals.is_empty()
         });
         health.report_limits(ledger);
+        health.report_sensitive(ledger);
         health.report_invalid(&self.finder.me);
     }
 
@@ -337,6 +348,23 @@ impl Health {
         }
         let is_current = |subject: &str| subjects.iter().any(|it| it == subject);
         self.reporter.retain(problems::RECORD_LIMIT, is_current);
+    }
+
+    fn report_sensitive(&mut self, ledger: &Ledger) {
+        let mut before = std::mem::take(&mut self.sensitive);
+        for id in ledger.unrestricted() {
+            let version = ledger.version_of(id);
+            let current = before.remove(id).filter(|it| it.version == version);
+            let searched = current.unwrap_or_else(|| Searched {
+                version,
+                name: ledger.sensitive_name(id),
+            });
+            self.sensitive.insert(id.clone(), searched);
+        }
+        let found = self.sensitive.iter();
+        let found =
+            found.filter_map(|(id, it)| Some(problems::sensitive_name(id, it.name.as_ref()?)));
+        self.reporter.replace(problems::SENSITIVE_NAME, found);
     }
 
     fn report_invalid(&self, me: &MemberId) {
