@@ -251,8 +251,11 @@ impl Reader<'_, '_> {
             [] => return Err(here(Fault::Missing("the path of a file"))),
             [_, _, more, ..] => return Err((more.place, Fault::TooManyWords(more.shown()))),
         };
-        if scope.depth >= MAX_DEPTH || self.found.files.len() >= MAX_FILES {
+        if scope.depth >= MAX_DEPTH {
             return Err(here(Fault::TooDeep));
+        }
+        if self.found.files.len() >= MAX_FILES {
+            return Err(here(Fault::TooManyFiles));
         }
         let mut inner = scope.clone();
         if let Some(origin) = origin {
@@ -434,7 +437,8 @@ impl Reader<'_, '_> {
         // As BIND has it, one text in quotes is all the data, however many values it has.
         let is_one = rest.len() == rest.iter().take_while(is_head).count() + 2;
         let mut line = Vec::new();
-        for number in range.numbers() {
+        let written: usize = tokens.iter().map(|token| token.text.len()).sum();
+        for (done, number) in range.numbers().enumerate() {
             line.clear();
             for token in [owner].into_iter().chain(rest) {
                 let quote: &[u8] = if token.is_quoted && !is_one {
@@ -448,6 +452,13 @@ impl Reader<'_, '_> {
                 line.extend_from_slice(quote);
                 line.push(b' ');
             }
+            // Later lines are about as long, so a range that is too large fails at its first line.
+            let length = line.len().max(written);
+            let left = length.saturating_mul(range.count() - done);
+            if self.octets.saturating_add(left) > MAX_OCTETS {
+                return Err((at, Fault::TooLarge(MAX_OCTETS)));
+            }
+            self.octets += length;
             let mut entry = Entry::default();
             let read = Entries::new(&line).next(&mut entry);
             read.map_err(|(_, fault)| (at, fault))?;
@@ -494,7 +505,7 @@ pub const MAX_FILES: usize = 1_000;
 /// Most records of one zone.
 pub const MAX_RECORDS: usize = 1_000_000;
 
-/// Most octets of the files of one zone.
+/// Most octets of the files of one zone, with the lines that `$GENERATE` makes.
 pub const MAX_OCTETS: usize = 256 << 20;
 
 /// Most warnings that are told about one zone.

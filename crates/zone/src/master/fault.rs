@@ -102,6 +102,9 @@ pub enum Fault {
         super::MAX_DEPTH
     )]
     TooDeep,
+    /// A zone includes more files than it may.
+    #[error("a zone has {} files at most", super::MAX_FILES)]
+    TooManyFiles,
     /// A file to be included cannot be had.
     #[error("cannot read the file to include: {0}")]
     NoFile(String),
@@ -109,7 +112,7 @@ pub enum Fault {
     #[error("a zone has {0} records at most")]
     TooManyRecords(usize),
     /// The files together are larger than a zone may be.
-    #[error("the files of a zone have {} MiB at most", .0 >> 20)]
+    #[error("the files of a zone have {} MiB at most, including what $GENERATE makes", .0 >> 20)]
     TooLarge(usize),
     /// There is no SOA.
     #[error("the zone {0} has no SOA record: write '@ SOA ns1 hostmaster 1 3600 600 604800 300'")]
