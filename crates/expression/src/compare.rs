@@ -2,11 +2,9 @@
 
 use std::net::IpAddr;
 
-use ipnet::IpNet;
-
 use crate::condition::{Condition, Number, Relation, Text};
 use crate::fact::{End, TextFact};
-use crate::{ExpressionWarning, record_type};
+use crate::{ExpressionWarning, parse_range, record_type};
 
 /// Builds comparisons, and warns about texts that a fact can never equal.
 ///
@@ -77,7 +75,7 @@ impl Comparer {
             End::Client => "client_ip()",
             End::Server => "server_ip()",
         };
-        let Ok(network) = text.parse::<IpNet>() else {
+        let Some(network) = parse_range(text) else {
             let what = format!(
                 "{fact} is never '{text}': compare it with an IP address, or write \
                  incidr({fact}, '192.0.2.0/24') for a range"
@@ -105,5 +103,6 @@ impl Comparer {
 /// Reads an address, which may be in brackets.
 fn address(text: &str) -> Option<IpAddr> {
     let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    inner.unwrap_or(text).parse().ok()
+    let address: IpAddr = inner.unwrap_or(text).parse().ok()?;
+    Some(address.to_canonical())
 }

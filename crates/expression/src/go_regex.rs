@@ -1,8 +1,8 @@
 //! Regular expressions in Go's syntax, which Corefiles are written in.
 //!
 //! The `regex` crate accepts nearly all of it. The rest is translated: literal braces,
-//! brackets and hyphens, `\Q...\E` and octal escapes. `\w`, `\d` and `\s` become the ASCII
-//! classes that they are in Go, because repeated Unicode classes exceed the size limit.
+//! brackets and hyphens, `\Q...\E` and octal escapes. `\w`, `\d`, `\s` and `\b` are
+//! always translated: they are ASCII in Go, and their Unicode forms take much more memory.
 
 use std::str::Chars;
 
@@ -14,6 +14,12 @@ use regex::{Regex, escape};
 ///
 /// Returns the reason, in one line, if it is valid in neither.
 pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
+    let has_class = |after: &str| after.starts_with(['w', 'W', 'd', 'D', 's', 'S', 'b', 'B']);
+    if pattern.split('\\').skip(1).any(has_class)
+        && let Ok(regex) = Regex::new(&translate(pattern))
+    {
+        return Ok(regex);
+    }
     Regex::new(pattern).or_else(|error| {
         Regex::new(&translate(pattern)).map_err(|_| {
             // The reason is in the last line, below a drawing of the place.
@@ -71,6 +77,7 @@ fn escaped(rest: &mut Chars<'_>) -> Item {
         'S' => Item::Other(r"[^\t\n\f\r ]".to_owned()),
         'w' => Item::Other("[0-9A-Za-z_]".to_owned()),
         'W' => Item::Other("[^0-9A-Za-z_]".to_owned()),
+        'b' | 'B' => Item::Other(format!("(?-u:\\{next})")),
         'Q' => {
             let text = rest.as_str();
             let (quoted, after) = text.split_once("\\E").unwrap_or((text, ""));
@@ -141,6 +148,8 @@ fn member(rest: &mut Chars<'_>) -> Option<Item> {
         }
     }
     Some(match rest.next()? {
+        // A word boundary is invalid in a class, and has to stay so.
+        '\\' if rest.as_str().starts_with(['b', 'B']) => Item::Other("\\".to_owned()),
         '\\' => escaped(rest),
         other => Item::Character(escape(&other.to_string())),
     })
@@ -178,9 +187,25 @@ mod tests {
     }
 
     #[test]
+    fn classes_and_word_boundaries_are_ascii() {
+        for (pattern, matching, other) in [
+            (r"^\w$", "e", "é"),
+            (r"^[\d.]$", "3", "\u{663}"),
+            (r"^\s$", " ", "\u{a0}"),
+            (r"^\W\D\S$", "é\u{663}\u{a0}", "e3 "),
+            (r"^a\b", "aé", "ab"),
+            (r"^\\w$", "\\w", "\\a"),
+        ] {
+            let regex = compile_regex(pattern).expect(pattern);
+            assert!(regex.is_match(matching), "{pattern} as {regex}");
+            assert!(!regex.is_match(other), "{pattern} as {regex}");
+        }
+    }
+
+    #[test]
     fn what_go_refuses_is_refused() {
         for pattern in [
-            "(", "[a", "[", "*a", r"(a)\1", "(?=a)", "a\\", "[z-a]", r"\y",
+            "(", "[a", "[", "*a", r"(a)\1", "(?=a)", "a\\", "[z-a]", r"\y", r"[\b]",
         ] {
             assert!(compile_regex(pattern).is_err(), "{pattern}");
         }

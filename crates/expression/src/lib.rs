@@ -10,8 +10,8 @@
 //! could fail when a query comes. A text that a fact is compared with is read as the fact is
 //! written: `name() == 'Example.org'` is about `example.org.`.
 //!
-//! Regular expressions and record types are read here for other directives too, so that they
-//! mean the same throughout a configuration.
+//! Regular expressions, address ranges and record types are read here for other directives too,
+//! so that they mean the same throughout a configuration.
 
 #![forbid(unsafe_code)]
 
@@ -20,6 +20,7 @@ mod condition;
 mod fact;
 mod go_regex;
 mod parser;
+mod range;
 mod record_type;
 mod word;
 
@@ -27,6 +28,7 @@ use condition::Condition;
 
 pub use fact::Facts;
 pub use go_regex::compile_regex;
+pub use range::parse_range;
 pub use record_type::record_type;
 
 /// A condition on queries.

@@ -1,9 +1,5 @@
 //! From words to conditions, each value with its type.
 
-use std::net::IpAddr;
-
-use ipnet::IpNet;
-
 use crate::ExpressionError;
 use crate::ExpressionWarning;
 use crate::MAX_DEPTH;
@@ -17,10 +13,14 @@ use crate::condition::Text;
 use crate::fact::End;
 use crate::fact::NumberFact;
 use crate::fact::TextFact;
+use crate::parse_range;
 use crate::word::Kind;
 use crate::word::Word;
 use crate::word::error;
 use crate::word::words;
+
+/// `in` copies its left side for each item of the list, so nested lists grow exponentially.
+const MAX_GROWTH: usize = 32;
 
 /// A part of a condition.
 struct Term {
@@ -64,6 +64,8 @@ struct Parser {
     end: usize,
     /// How many conditions are open.
     depth: usize,
+    /// The characters that `in` has copied so far.
+    copied: usize,
     /// Builds comparisons, and collects the warnings about them.
     comparer: Comparer,
 }
@@ -75,6 +77,7 @@ pub(crate) fn parse(text: &str) -> Result<(Condition, Vec<ExpressionWarning>), E
         next: 0,
         end: text.chars().count(),
         depth: 0,
+        copied: 0,
         comparer: Comparer::default(),
     };
     let term = parser.term()?;
@@ -118,7 +121,9 @@ impl Parser {
 
     /// Reads a value, and what it is compared with.
     fn comparison(&mut self) -> Result<Term, ExpressionError> {
+        let (start, copied) = (self.place(), self.copied);
         let left = self.value()?;
+        let left_length = self.place() - start + (self.copied - copied);
         let at = left.at;
         let is_denied = self.takes("not");
         let place = self.place();
@@ -131,6 +136,17 @@ impl Parser {
             };
         };
         let right = self.value()?;
+        if let (Operator::In, Value::List(items)) = (&operator, &right.value) {
+            let copies = left_length.saturating_mul(items.len().saturating_sub(1));
+            self.copied = self.copied.saturating_add(copies);
+            if self.copied > MAX_GROWTH * self.end {
+                let message = format!(
+                    "the lists after 'in' make the condition more than {MAX_GROWTH} times as \
+                     long: put less before 'in'"
+                );
+                return Err(error(place, message));
+            }
+        }
         let compared = operator.apply(left, right, place, &mut self.comparer)?;
         Ok(Term::condition_at(
             at,
@@ -452,9 +468,7 @@ fn in_network(arguments: Vec<Term>, at: usize) -> Result<Condition, ExpressionEr
     };
     let place = range.at;
     let range = range.fixed()?;
-    let network = range.parse::<IpNet>().ok();
-    let network = network.or_else(|| range.parse::<IpAddr>().ok().map(IpNet::from));
-    let network = network.ok_or_else(|| {
+    let network = parse_range(&range).ok_or_else(|| {
         let message = format!("'{range}' is no range of addresses, such as '192.0.2.0/24'");
         error(place, message)
     })?;

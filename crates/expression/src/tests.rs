@@ -138,6 +138,16 @@ fn a_mistake_has_its_place_and_a_remedy() {
 }
 
 #[test]
+fn ranges_in_mapped_form_match_ipv4_clients() {
+    for condition in [
+        "incidr(client_ip(), '::ffff:10.0.0.0/104')",
+        "client_ip() == '::ffff:10.0.0.0/104'",
+    ] {
+        assert!(holds(&Expression::parse(condition).unwrap()), "{condition}");
+    }
+}
+
+#[test]
 fn depth_is_bounded_and_length_is_not() {
     for open in ["(", "!", "[", "not ", "incidr("] {
         let error = Expression::parse(&open.repeat(100_000)).unwrap_err();
