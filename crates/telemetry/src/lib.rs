@@ -14,6 +14,7 @@
 
 pub mod admin;
 pub mod errors;
+pub mod escape;
 pub mod log;
 pub mod metrics;
 pub mod query_log;

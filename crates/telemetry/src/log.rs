@@ -42,6 +42,7 @@ use tracing_subscriber::reload;
 use self::layer::LineLayer;
 use self::queue::Queue;
 
+pub use self::layer::set_redactor;
 pub use self::queue::DroppedLines;
 pub use self::text::escape;
 

@@ -87,7 +87,8 @@ impl Metrics {
 
     /// All families in the text format of Prometheus, of type [`CONTENT_TYPE`].
     pub fn encode(&self) -> prometheus::Result<String> {
-        TextEncoder::new().encode_to_string(&self.registry.gather())
+        let text = TextEncoder::new().encode_to_string(&self.registry.gather())?;
+        Ok(crate::escape::exposition(&text).into_owned())
     }
 }
 

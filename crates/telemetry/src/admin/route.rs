@@ -193,13 +193,16 @@ impl Request {
 impl IntoResponse for Response {
     fn into_response(self) -> axum::response::Response {
         match self {
-            Self::Json(text) => ([(CONTENT_TYPE, "application/json")], text).into_response(),
+            Self::Json(text) => {
+                let text = crate::escape::json(&text).into_owned();
+                ([(CONTENT_TYPE, "application/json")], text).into_response()
+            }
             Self::Tagged { tag, text } => {
                 let fields = [
                     (CONTENT_TYPE, "application/json".to_owned()),
                     (ETAG, format!("\"{tag}\"")),
                 ];
-                (fields, text).into_response()
+                (fields, crate::escape::json(&text).into_owned()).into_response()
             }
             Self::Unchanged(tag) => {
                 let fields = [(ETAG, format!("\"{tag}\""))];
@@ -244,7 +247,8 @@ pub(super) fn problem(
         told.insert("parameter".to_owned(), parameter.into());
     }
     let kind = [(CONTENT_TYPE, "application/problem+json")];
-    (status, kind, told.to_string()).into_response()
+    let text = crate::escape::json(&told.to_string()).into_owned();
+    (status, kind, text).into_response()
 }
 
 /// The field of a client that listened before.

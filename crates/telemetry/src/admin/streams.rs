@@ -99,7 +99,7 @@ impl Line {
             Some(id) => told.id(id.to_string()),
             None => told,
         };
-        Some(told.data(event.data))
+        Some(told.data(crate::escape::json(&event.data)))
     }
 }
 

@@ -61,9 +61,16 @@ impl JsonFields<'_> {
         self.line.push(b':');
     }
 
-    /// Appends a string value; control characters are escaped.
+    /// Appends a string value; control and bidirectional characters are escaped.
     fn string(&mut self, text: &str) {
-        let _ = serde_json::to_writer(&mut *self.line, truncate(text, VALUE_BYTES));
+        let text = truncate(text, VALUE_BYTES);
+        if text.bytes().all(|byte| byte < 0x7f) {
+            let _ = serde_json::to_writer(&mut *self.line, text);
+        } else {
+            let quoted = Value::from(text).to_string();
+            let escaped = crate::escape::json(&quoted);
+            self.line.extend_from_slice(escaped.as_bytes());
+        }
     }
 
     /// Appends a number.

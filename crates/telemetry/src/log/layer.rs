@@ -1,13 +1,20 @@
 //! The `tracing` layer that turns events into queued lines.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use tracing::{Event, Subscriber};
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
 use super::queue::Queue;
 use super::{LogFormat, json, text};
+
+static REDACTOR: OnceLock<fn(&str) -> String> = OnceLock::new();
+
+/// Sets the function that removes secrets from warnings and errors. Only the first call counts.
+pub fn set_redactor(redact: fn(&str) -> String) {
+    REDACTOR.get_or_init(|| redact);
+}
 
 /// Formats every event it sees and queues the line.
 pub(super) struct LineLayer {
@@ -32,7 +39,13 @@ impl<S: Subscriber> Layer<S> for LineLayer {
             LogFormat::Json => json::format(event, now()),
             LogFormat::Text => text::format(event),
         };
-        self.queue.push(&line);
+        match REDACTOR.get() {
+            Some(redact) if *event.metadata().level() <= Level::WARN => {
+                let line = redact(&String::from_utf8_lossy(&line));
+                self.queue.push(line.as_bytes());
+            }
+            _ => self.queue.push(&line),
+        }
     }
 }
 

@@ -126,11 +126,7 @@ pub fn escape(text: &str, out: &mut String) {
             '\t' => out.push_str("\\t"),
             // Unicode's own line ends break lines in some viewers, and its marks for the
             // direction of text show another one than is there.
-            '\u{2028}'..='\u{202e}'
-            | '\u{2066}'..='\u{2069}'
-            | '\u{200e}'
-            | '\u{200f}'
-            | '\u{061c}' => {
+            _ if crate::escape::changes_layout(character) => {
                 out.extend(character.escape_unicode());
             }
             _ if character.is_control() => {
