@@ -73,7 +73,7 @@ pub struct Forward {
     /// What the upstreams share.
     settings: Arc<Settings>,
     /// Zones of the server block.
-    zones: Vec<Name>,
+    zones: Arc<[Name]>,
     /// The zones that it forwards: its own, narrowed to those of the block.
     scope: Vec<Name>,
     /// The addresses of its host names and files.
@@ -142,7 +142,7 @@ impl Forward {
     ///
     /// See [`BuildError`].
     pub async fn build_in(
-        zones: Vec<Name>,
+        zones: impl Into<Arc<[Name]>>,
         config: Config,
         context: &Context,
     ) -> Result<Arc<Self>, BuildError> {
@@ -159,7 +159,7 @@ impl Forward {
     ///
     /// See [`BuildError`].
     pub async fn prepare(
-        zones: Vec<Name>,
+        zones: impl Into<Arc<[Name]>>,
         config: Config,
         context: &Context,
     ) -> Result<Unstarted, BuildError> {
@@ -172,6 +172,7 @@ impl Forward {
         if count > MAX_UPSTREAMS {
             return Err(BuildError::TooManyUpstreams(count));
         }
+        let zones = zones.into();
         let scope = scope(&config.from, &zones);
         let token = context.token.child_token();
         let settings = Arc::new(Settings::new(&config, &scope, context, token.clone()));
@@ -219,7 +220,7 @@ impl Forward {
     /// or its server block is for.
     fn names(&self, qname: &Qname) -> bool {
         let has_it = |zone: &Name| !zone.is_root() && qname.is_within(zone);
-        self.config.forward_special_names || self.config.from.iter().chain(&self.zones).any(has_it)
+        self.config.forward_special_names || self.config.from.iter().chain(&*self.zones).any(has_it)
     }
 
     /// The upstreams that are asked about a name.
@@ -542,6 +543,9 @@ fn upstreams(
         .collect()
 }
 
+/// A scope names a stanza in problems, and each stanza has its own, so a few zones are enough.
+const MAX_SCOPE: usize = 64;
+
 /// Returns the zones that are within both those of a stanza and those of its block.
 fn scope(from: &[Name], block: &[Name]) -> Vec<Name> {
     let mut scope = Vec::new();
@@ -549,7 +553,7 @@ fn scope(from: &[Name], block: &[Name]) -> Vec<Name> {
         let inner = block.iter().filter(|zone| zone.is_within(own));
         match block.iter().any(|zone| own.is_within(zone)) || inner.clone().next().is_none() {
             true => scope.push(own.clone()),
-            false => scope.extend(inner.cloned()),
+            false => scope.extend(inner.take(MAX_SCOPE).cloned()),
         }
     }
     scope

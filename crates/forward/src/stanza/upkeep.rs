@@ -1,5 +1,6 @@
 //! Starts the stanzas of a server block, and follows the files and host names of their upstreams.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ pub struct Unstarted {
 struct Upkeep {
     forward: Weak<Forward>,
     origins: Vec<Origin>,
-    block: Vec<Weak<Forward>>,
+    block: Arc<[Weak<Forward>]>,
     reporter: Reporter,
 }
 
@@ -43,18 +44,24 @@ impl Unstarted {
     /// names and files that yield none at the moment.
     pub async fn start(block: Vec<Self>, previous: &[Arc<Forward>]) -> Vec<Arc<Forward>> {
         let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
+        let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
+        let mut by_scope = BTreeMap::<_, Vec<_>>::new();
+        for old in previous {
+            by_scope.entry(&old.scope).or_default().push(&**old);
+        }
         let mut look_ups = Vec::new();
         for Self {
             forward,
             mut origins,
         } in block
         {
-            inherit(&forward, &mut origins, previous);
+            let predecessors = by_scope.get(&forward.scope).map_or(&[][..], Vec::as_slice);
+            inherit(&forward, &mut origins, predecessors);
             let is_waiting = origins.iter().any(Origin::awaits_look_up);
             let upkeep = Upkeep {
                 forward: Arc::downgrade(&forward),
                 origins,
-                block: stanzas.iter().map(Arc::downgrade).collect(),
+                block: Arc::clone(&siblings),
                 reporter: Reporter::new(),
             };
             upkeep.publish(&forward);
@@ -140,8 +147,8 @@ impl Upkeep {
 }
 
 /// Takes over what the stanzas before a reload have learned.
-fn inherit(forward: &Forward, origins: &mut [Origin], previous: &[Arc<Forward>]) {
-    for old in previous.iter().filter(|old| old.scope == forward.scope) {
+fn inherit(forward: &Forward, origins: &mut [Origin], previous: &[&Forward]) {
+    for old in previous {
         for origin in &mut *origins {
             origin.inherit(&old.origins.load());
         }
