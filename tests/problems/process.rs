@@ -115,6 +115,21 @@ fn warnings_about_the_configuration_are_listed() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_directive_without_effect_is_a_notice_that_quotes_only_its_name() -> anyhow::Result<()> {
+    let site = Site::start(&corefile("dnstap ftp://private-word"))?;
+    let problem = await_raised(&site, "directive_ignored", "dnstap directive at Corefile:9")?;
+    ensure!(problem["severity"] == "notice", "{problem}");
+    let status = told(&site, "status")?.to_string();
+    ensure!(
+        !status.contains("private-word") && !status.contains("config_warnings"),
+        "{status}"
+    );
+    site.rewrite(&corefile(""))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "directive_ignored")
+}
+
+#[test]
 fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow::Result<()> {
     if !needs_root() {
         return Ok(());

@@ -134,6 +134,9 @@ pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Sink) {
         }
     }
     for (name, uses) in uses {
+        if !sink.takes_errors() {
+            return;
+        }
         let Some(((first, before), others)) = uses.split_first() else {
             continue;
         };

@@ -50,7 +50,12 @@ pub fn corefile_to_toml(
     text: &str,
     options: &Options<'_>,
 ) -> Result<Converted, Errors> {
-    let meant = load_corefile(file, text, options)?.config;
+    let Loaded {
+        config: meant,
+        secrets,
+        ..
+    } = load_corefile(file, text, options)?;
+    let redacted = |error| Errors::from(error).redacted(&secrets);
     let replaced = parser::parse(file, text, options.env, &mut Sink::default());
     let replaced = without_habits(replaced);
     let mut sink = Sink::default();
@@ -63,7 +68,7 @@ pub fn corefile_to_toml(
         let groups = Group::all_of(written, replaced, options);
         let mut server = toml::Server::new(&written.keys);
         for group in groups {
-            let entry = group.entry()?;
+            let entry = group.entry().map_err(redacted)?;
             if !entry.is_for_process() {
                 server.entries.push(entry);
                 continue;
@@ -94,11 +99,15 @@ pub fn toml_to_corefile(
     text: &str,
     options: &Options<'_>,
 ) -> Result<Converted, Errors> {
-    let meant = load_toml(file, text, options)?.config;
+    let Loaded {
+        config: meant,
+        secrets,
+        ..
+    } = load_toml(file, text, options)?;
     let mut sink = Sink::default();
     let written = crate::toml::parse_as_written(&Arc::from(file), text, options.env, &mut sink);
     let comments = sink.comments();
-    let text = corefile::write(&written)?;
+    let text = corefile::write(&written).map_err(|error| Errors::from(error).redacted(&secrets))?;
     let read = load_corefile("the same as a Corefile", &text, options);
     give(file, &meant, read, text, comments)
 }

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::abbreviate::abbreviate;
+use crate::budget::Budget;
 use crate::position::Position;
+use crate::secrets::Secrets;
 use crate::token::Token;
 
 /// One mistake that keeps a configuration from being used.
@@ -46,6 +48,26 @@ pub struct Warning {
     pub message: String,
 }
 
+/// Something written that has no effect. A [`Warning`] at the same position says why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ignored {
+    /// The name of the directive.
+    pub directive: &'static str,
+    /// How much of the directive has no effect.
+    pub extent: Extent,
+    /// Where it is.
+    pub position: Position,
+}
+
+/// How much of a directive has no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// All of it.
+    Whole,
+    /// An argument, a property or a line.
+    Part,
+}
+
 /// Collects what is found while a configuration is read.
 #[derive(Debug, Default)]
 pub(crate) struct Sink {
@@ -55,6 +77,11 @@ pub(crate) struct Sink {
     warnings: Vec<Warning>,
     /// How many comments there are.
     comments: usize,
+    has_stopped: bool,
+    pub(crate) ignored: Vec<Ignored>,
+    pub(crate) budget: Budget,
+    /// What [`finish`](Self::finish) removes from the messages.
+    pub(crate) secrets: Secrets,
 }
 
 /// The two forms of CoreDNS's error texts.
@@ -147,6 +174,14 @@ impl Errors {
     pub fn warnings(&self) -> &[Warning] {
         &self.warnings
     }
+
+    pub(crate) fn redacted(mut self, secrets: &Secrets) -> Self {
+        let errors = self.errors.iter_mut().map(|it| &mut it.message);
+        for message in errors.chain(self.warnings.iter_mut().map(|it| &mut it.message)) {
+            *message = secrets.redact(message);
+        }
+        self
+    }
 }
 
 impl From<ConfigError> for Errors {
@@ -183,7 +218,7 @@ impl fmt::Display for Warning {
 impl Sink {
     /// Notes a mistake.
     pub(crate) fn error(&mut self, error: ConfigError) {
-        if self.errors.len() < MAX_DIAGNOSTICS && !self.errors.contains(&error) {
+        if self.takes_errors() && !self.errors.contains(&error) {
             self.errors.push(error);
         }
     }
@@ -197,6 +232,42 @@ impl Sink {
         if self.warnings.len() < MAX_DIAGNOSTICS && !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
+    }
+
+    /// Warns that a directive, or a part of it, has no effect.
+    pub(crate) fn warn_ignored(
+        &mut self,
+        directive: &'static str,
+        extent: Extent,
+        position: &Position,
+        message: impl Into<String>,
+    ) {
+        self.warn(position, message);
+        let is_new = || self.ignored.iter().all(|it| it.position != *position);
+        if self.ignored.len() < MAX_DIAGNOSTICS && is_new() {
+            self.ignored.push(Ignored {
+                directive,
+                extent,
+                position: position.clone(),
+            });
+        }
+    }
+
+    /// Notes that a limit is exceeded. Later errors would follow from this one, and are dropped.
+    pub(crate) fn stop(&mut self, error: ConfigError) {
+        if !std::mem::replace(&mut self.has_stopped, true) {
+            self.errors.push(error);
+        }
+    }
+
+    /// Returns whether a limit has been exceeded.
+    pub(crate) fn has_stopped(&self) -> bool {
+        self.has_stopped
+    }
+
+    /// Returns whether a further error would be reported.
+    pub(crate) fn takes_errors(&self) -> bool {
+        self.errors.len() < MAX_DIAGNOSTICS && !self.has_stopped
     }
 
     /// Notes the mistake of a failed step; gives the value of a good one.
@@ -238,10 +309,11 @@ impl Sink {
         let Self {
             errors, warnings, ..
         } = self;
-        if errors.is_empty() {
-            Ok((value, warnings))
+        let found = Errors { errors, warnings }.redacted(&self.secrets);
+        if found.errors.is_empty() {
+            Ok((value, found.warnings))
         } else {
-            Err(Errors { errors, warnings })
+            Err(found)
         }
     }
 

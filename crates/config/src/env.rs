@@ -45,6 +45,9 @@ pub(crate) enum References {
 pub(crate) fn expand_all(tokens: Vec<Token>, env: Env<'_>, sink: &mut Sink) -> Vec<Token> {
     let mut expanded = Vec::with_capacity(tokens.len());
     for token in tokens {
+        if sink.has_stopped() {
+            break;
+        }
         expand(token, env, sink, &mut expanded);
     }
     expanded
@@ -63,6 +66,12 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Sink, into: &mut Vec<Token>) {
             return;
         }
     };
+    let words = match token.literal {
+        true => 0,
+        false => text.split_whitespace().skip(1).count(),
+    };
+    let bytes = text.len().saturating_sub(token.text.len());
+    sink.count_words(words, bytes, &token.position);
     // A reference that was never closed is still there, word for word.
     let literal = token.literal || text != token.text;
     if token.literal || !text.contains(char::is_whitespace) {
@@ -77,10 +86,9 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Sink, into: &mut Vec<Token>) {
     for word in text.split_whitespace() {
         let first_on_line = token.first_on_line && into.len() == before;
         into.push(Token {
-            text: word.to_owned(),
             first_on_line,
             literal,
-            ..token.clone()
+            ..token.with_text(word.to_owned())
         });
     }
     if into.len() == before {
@@ -102,6 +110,7 @@ fn replace_all(token: &Token, env: Env<'_>, sink: &mut Sink) -> Result<String, C
             Some((name, default)) => env
                 .value(name)
                 .filter(|value| !value.is_empty())
+                .inspect(|value| sink.secrets.add_variable(name, value))
                 .unwrap_or_else(|| default.to_owned()),
             None => look_up(body, token, env, sink),
         }
@@ -127,22 +136,32 @@ fn replace(
         }
         let replaced = format!("{before}{}{after}", value_of(body));
         if replaced.len() > MAX_LENGTH {
-            break;
+            let message = format!(
+                "environment references in '{}' make a word of more than {} KiB, or refer to one \
+                 another without end",
+                token.text,
+                MAX_LENGTH >> 10
+            );
+            return Err(ConfigError::parsing(&token.position, message));
         }
         text = replaced;
     }
     Err(ConfigError::parsing(
         &token.position,
         format!(
-            "environment references in '{}' refer to one another without end",
-            token.text
+            "environment references in '{}' refer to one another without end, or are more \
+             than {} in one word",
+            token.text,
+            MAX_ROUNDS - 1
         ),
     ))
 }
 
 /// The value of a variable; the empty text and a warning if it is not set.
 fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Sink) -> String {
-    env.value(name).unwrap_or_else(|| {
+    let value = env.value(name);
+    let value = value.inspect(|value| sink.secrets.add_variable(name, value));
+    value.unwrap_or_else(|| {
         sink.warn(
             &token.position,
             format!("environment variable '{name}' is not set: read as empty (a default: {{${name}:value}})"),

@@ -146,10 +146,7 @@ fn taken_apart(
         Some((before, text.trim()))
     });
     let part = |(before, text): (usize, &str)| {
-        let mut part = Token {
-            text: text.to_owned(),
-            ..word.clone()
-        };
+        let mut part = word.with_text(text.to_owned());
         let before = u32::try_from(before).unwrap_or(u32::MAX);
         part.position.column = part.position.column.saturating_add(before);
         part

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
+use crate::diagnostic::{ConfigError, Extent};
 use crate::duration::SignedDuration;
 use crate::scope::Scope;
 use crate::suggestion::suggestion;
@@ -17,6 +17,18 @@ impl Scope<'_> {
     /// Warns about a word.
     pub(crate) fn warn_at(&mut self, token: &Token, message: impl Into<String>) {
         self.sink.warn(&token.position, message);
+    }
+
+    /// Warns that this directive, or the part of it that begins at a word, has no effect.
+    pub(crate) fn warn_ignored(
+        &mut self,
+        token: &Token,
+        extent: Extent,
+        message: impl Into<String>,
+    ) {
+        let directive = self.plugin.name();
+        self.sink
+            .warn_ignored(directive, extent, &token.position, message);
     }
 
     /// Ignores the block of a directive that has no properties.
@@ -37,7 +49,7 @@ impl Scope<'_> {
             name.text,
             self.plugin.name()
         );
-        self.warn_at(name, message);
+        self.warn_ignored(name, Extent::Part, message);
     }
 
     /// Ignores the rest of a line.
@@ -47,7 +59,7 @@ impl Scope<'_> {
                 "too many arguments: the line is ignored from '{}' on",
                 first.text
             );
-            self.warn_at(first, message);
+            self.warn_ignored(first, Extent::Part, message);
         }
     }
 
@@ -105,7 +117,10 @@ impl Scope<'_> {
         for token in tokens {
             match zones_of(&token.text) {
                 Ok(found) => zones.extend(found),
-                Err(error) => self.warn_at(token, format!("{error}; the argument is ignored")),
+                Err(error) => {
+                    let message = format!("{error}; the argument is ignored");
+                    self.warn_ignored(token, Extent::Part, message);
+                }
             }
         }
         (!zones.is_empty()).then_some(zones)

@@ -16,12 +16,14 @@ use crate::token::Token;
 /// Reads the words of a file.
 pub(crate) fn lex(file: &Arc<str>, text: &str, sink: &mut Sink) -> Vec<Token> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    sink.secrets.search(text);
     let mut lexer = Lexer {
         file: Arc::clone(file),
         chars: text.chars(),
         line: 1,
         column: 1,
         at_line_start: true,
+        line_without_brace: 0,
         tokens: Vec::new(),
         sink,
     };
@@ -41,6 +43,8 @@ struct Lexer<'a> {
     column: u32,
     /// Whether no word has been read on this line.
     at_line_start: bool,
+    /// The last line whose rest was searched for a `}` in vain.
+    line_without_brace: u32,
     /// The words so far.
     tokens: Vec<Token>,
     /// Takes what is wrong.
@@ -52,7 +56,7 @@ struct Lexer<'a> {
 impl Lexer<'_> {
     /// Reads to the end.
     fn run(&mut self) {
-        loop {
+        while !self.sink.has_stopped() {
             let position = self.position();
             let Some(character) = self.take() else { return };
             match character {
@@ -87,8 +91,12 @@ impl Lexer<'_> {
             }
             text.push(next);
             self.take();
-            if next == '$' && text.ends_with("{$") {
-                for _ in 0..reference_with_default(self.chars.as_str()) {
+            if next == '$' && text.ends_with("{$") && self.line != self.line_without_brace {
+                let length = reference_with_default(self.chars.as_str()).unwrap_or_else(|| {
+                    self.line_without_brace = self.line;
+                    0
+                });
+                for _ in 0..length {
                     text.extend(self.take());
                 }
             }
@@ -149,6 +157,7 @@ impl Lexer<'_> {
 
     /// Adds a word.
     fn push(&mut self, text: String, position: Position, literal: bool) {
+        self.sink.count_words(1, text.len(), &position);
         let first_on_line = std::mem::take(&mut self.at_line_start);
         self.tokens.push(Token {
             text,
@@ -190,18 +199,20 @@ impl Lexer<'_> {
 ///
 /// Only this form may hold white space, so every other text lexes as it does
 /// in CoreDNS.
-fn reference_with_default(rest: &str) -> usize {
+///
+/// Returns `None` if the line ends first.
+fn reference_with_default(rest: &str) -> Option<usize> {
     let mut in_default = false;
     for (index, character) in rest.chars().enumerate() {
         match character {
-            '\n' => return 0,
-            '}' => return if in_default { index + 1 } else { 0 },
+            '\n' => return None,
+            '}' => return Some(if in_default { index + 1 } else { 0 }),
             ':' if index > 0 => in_default = true,
             _ if in_default || character == '_' || character.is_ascii_alphanumeric() => {}
-            _ => return 0,
+            _ => return Some(0),
         }
     }
-    0
+    None
 }
 
 #[cfg(test)]

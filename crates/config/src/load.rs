@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use crate::address::ListenAddress;
+use crate::budget;
 use crate::build::build;
 use crate::build::refuse_unknown;
 use crate::config::Config;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Errors;
+use crate::diagnostic::Extent;
+use crate::diagnostic::Ignored;
 use crate::diagnostic::Sink;
 use crate::diagnostic::Warning;
 use crate::digest::digest;
@@ -18,15 +21,19 @@ use crate::misfiled;
 use crate::misfiled::Form;
 use crate::overlap;
 use crate::parser::parse;
+use crate::position::Located;
 use crate::position::Position;
 use crate::proxy;
 use crate::review::docker_cluster;
+use crate::review::listener;
 use crate::review::pool;
 use crate::review::publish;
 use crate::review::tls;
 use crate::review::transfer;
 use crate::review::tsig;
 use crate::review::wan_address;
+use crate::secrets::Secrets;
+use crate::secrets::Watched;
 use crate::stage;
 use crate::token::RawBlock;
 use crate::toml;
@@ -48,6 +55,10 @@ pub struct Loaded {
     pub config: Config,
     /// Doubts, in the order of the text.
     pub warnings: Vec<Warning>,
+    /// What is written and has no effect.
+    pub ignored: Vec<Ignored>,
+    /// The words that later messages about this configuration must not show.
+    pub secrets: Secrets,
 }
 
 /// The text of the built-in configuration, that of `Corefile.example`.
@@ -115,21 +126,28 @@ fn finish(
     mut sink: Sink,
 ) -> Result<Loaded, Errors> {
     let start = Position::start_of(file);
+    let env = Watched::new(options.env);
     if raw.is_empty() && !sink.has_errors() {
         sink.error(ConfigError::parsing(
             &start,
             "there is no server block: an empty configuration serves nothing",
         ));
     }
+    if sink.has_stopped() {
+        raw.clear();
+    }
     proxy::read(&mut raw, &mut sink);
     refuse_unknown(&raw, &mut sink);
     habits::read(&mut raw, &mut sink);
+    budget::count_written_zones(&raw, &mut sink);
     let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
     let mut blocks: Vec<_> = raw
         .iter()
-        .map(|block| build(block, default_port, options.env, &mut sink))
+        .map_while(|block| {
+            (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink))
+        })
         .collect();
-    publish::add_from_environment(&mut blocks, options.env, &mut sink);
+    publish::add_from_environment(&mut blocks, &env, &mut sink);
     overlap::check(&blocks, &mut sink);
     stage::find_shadowed(&mut blocks);
     docker_cluster::check_together(&blocks, &mut sink);
@@ -137,7 +155,8 @@ fn finish(
     tsig::check_together(&blocks, &mut sink);
     publish::check_together(&blocks, &mut sink);
     tls::check(&blocks, &mut sink);
-    let version = read_version(options.env, &start, &mut sink);
+    listener::check(&blocks, &mut sink);
+    let version = read_version(&env, &start, &mut sink);
     let reload = blocks.iter().find_map(|block| block.reload.clone());
     let console = blocks.iter().rev().find_map(|block| block.console.clone());
     let config = Config {
@@ -151,8 +170,15 @@ fn finish(
     if !sink.has_errors() {
         warn_about(&config, &mut sink);
     }
+    sink.secrets.extend(&env.found());
+    let (ignored, secrets) = (std::mem::take(&mut sink.ignored), sink.secrets.clone());
     let (config, warnings) = sink.finish(config)?;
-    Ok(Loaded { config, warnings })
+    Ok(Loaded {
+        config,
+        warnings,
+        ignored,
+        secrets,
+    })
 }
 
 /// Reads `COREDNS_VERSION_PORT`: an address, or a port alone.
@@ -194,27 +220,41 @@ fn warn_about(config: &Config, sink: &mut Sink) {
                 sink.warn(&stage.position, format!("'{}': {}", stage.name, stage.note));
             }
         }
-        let reload = block.reload.as_ref().map(|it| &it.position);
-        let first = config.reload.as_ref().map(|it| &it.position);
-        warn_of_other("reload", reload, first, sink);
-        let console = block.console.as_ref().map(|it| &it.position);
-        let last = config.console.as_ref().map(|it| &it.position);
-        warn_of_other("console", console, last, sink);
-        let wan = block.wan_address.as_ref().map(|it| &it.position);
-        match &config.wan_address {
-            Some(first) => warn_of_other("wan-address", wan, Some(&first.position), sink),
+        warn_of_other(
+            "reload",
+            block.reload.as_ref(),
+            config.reload.as_ref(),
+            sink,
+        );
+        warn_of_other(
+            "console",
+            block.console.as_ref(),
+            config.console.as_ref(),
+            sink,
+        );
+        match config.wan_address.as_ref() {
             None => wan_address::warn_of_use(block, sink),
+            first => warn_of_other("wan-address", block.wan_address.as_ref(), first, sink),
         }
     }
 }
 
 /// Says that a directive for the process has no effect, if another one counts.
-fn warn_of_other(name: &str, own: Option<&Position>, counting: Option<&Position>, sink: &mut Sink) {
+fn warn_of_other<T: PartialEq>(
+    name: &'static str,
+    own: Option<&Located<T>>,
+    counting: Option<&Located<T>>,
+    sink: &mut Sink,
+) {
     if let (Some(own), Some(counting)) = (own, counting)
-        && own != counting
+        && own.position != counting.position
     {
-        let message = format!("'{name}' is for the process: the one at {counting} counts");
-        sink.warn(own, message);
+        let at = &counting.position;
+        let message = format!("'{name}' is for the process: the one at {at} counts");
+        match own == counting {
+            true => sink.warn(&own.position, message),
+            false => sink.warn_ignored(name, Extent::Whole, &own.position, message),
+        }
     }
 }
 

@@ -7,7 +7,6 @@
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Errors;
 use crate::directive::FORMS;
-use crate::directive::form_of;
 use crate::form::INTO_BRACES;
 use crate::position::Position;
 use crate::token::Directive;
@@ -39,10 +38,13 @@ pub(crate) fn explain(file: &str, text: &str, form: Form, errors: Errors) -> Err
 /// Says where a word belongs that stands as a directive behind others, and is a property:
 /// into the braces of the nearest directive that has it, else of any.
 pub(crate) fn home_of(word: &str, before: &[Directive]) -> Option<String> {
+    let having = FORMS.iter().filter(|form| form.has_property(word));
+    let having: Vec<&str> = having.map(|form| form.name()).collect();
+    if having.is_empty() {
+        return None;
+    }
     let mut written = before.iter().rev();
-    let near = written.find(|directive| {
-        form_of(&directive.name.text).is_some_and(|form| form.has_property(word))
-    });
+    let near = written.find(|directive| having.contains(&directive.name.text.as_str()));
     if let Some(directive) = near {
         let Token { text, position, .. } = &directive.name;
         return Some(format!(
@@ -50,11 +52,10 @@ pub(crate) fn home_of(word: &str, before: &[Directive]) -> Option<String> {
              '{text} {{'"
         ));
     }
-    let having = FORMS.iter().filter(|form| form.has_property(word));
-    let having: Vec<String> = having.map(|form| format!("'{}'", form.name())).collect();
-    let directives = having.join(" or ");
-    (!having.is_empty())
-        .then(|| format!("'{word}' is a property of {directives}: write it into its braces"))
+    let directives = having.join("' or '");
+    Some(format!(
+        "'{word}' is a property of '{directives}': write it into its braces"
+    ))
 }
 
 /// The line that shows what a text is, and what to do.

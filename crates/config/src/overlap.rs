@@ -67,7 +67,7 @@ fn never_reached(this: &str, first: &Position) -> String {
 }
 
 /// The addresses a block listens on; `None` for all.
-fn targets_of(block: &ServerBlock) -> Vec<Option<BindTarget>> {
+pub(crate) fn targets_of(block: &ServerBlock) -> Vec<Option<BindTarget>> {
     let mut targets = Vec::new();
     for bind in &block.bind {
         let kept = bind
@@ -91,7 +91,9 @@ fn conflict(
     served: &Served<'_>,
 ) -> Option<ConfigError> {
     let this = listener(key, zone, target);
-    for (other, (position, first)) in served {
+    // `None` sorts first, so no other entry can conflict.
+    let same = served.get_key_value(&target.cloned());
+    for (other, (position, first)) in served.first_key_value().into_iter().chain(same) {
         if other.as_ref() == target {
             if let Some(view) = block.view.as_ref().or(first.view.as_ref()) {
                 return Some(ConfigError::plugin("view", &view.position, NO_CONDITION));
@@ -135,8 +137,9 @@ fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Sink) -> BTreeSet<u
     let mut schemes: BTreeMap<(u16, Scheme), &Located<Key>> = BTreeMap::new();
     for key in blocks.iter().flat_map(|block| &block.keys) {
         schemes.entry((key.port, key.scheme)).or_insert(key);
-        let mut others = schemes.values();
-        let first = others.find(|it| it.port == key.port && !it.scheme.shares_port(key.scheme));
+        let others = schemes.range((key.port, Scheme::Dns)..).map(|(_, it)| it);
+        let mut others = others.take_while(|it| it.port == key.port);
+        let first = others.find(|it| !it.scheme.shares_port(key.scheme));
         if let Some(first) = first
             && mixed.insert(key.port)
         {

@@ -68,7 +68,7 @@ fn read(
         sink,
         blocks: Vec::new(),
     };
-    while parser.stream.peek().is_some() {
+    while !parser.sink.has_stopped() && parser.stream.peek().is_some() {
         parser.block();
     }
     parser.blocks
@@ -234,7 +234,7 @@ impl Parser<'_> {
         }
         let mut depth = 1_usize;
         let mut tokens = Vec::new();
-        while let Some(token) = self.take() {
+        while let Some(token) = self.stream.take() {
             if token.opens() {
                 depth += 1;
             } else if token.closes() {
@@ -266,15 +266,6 @@ impl Parser<'_> {
     fn give_up(&mut self) {
         self.stream.abandon();
         self.gave_up = true;
-    }
-
-    /// Takes the next word, unless there have been too many.
-    fn take(&mut self) -> Option<Token> {
-        if self.stream.taken() >= MAX_TOKENS {
-            self.error_at_last(&format!("more than {MAX_TOKENS} words"));
-            self.give_up();
-        }
-        self.stream.take()
     }
 
     /// Reports a `}` without a `{`.
@@ -330,6 +321,3 @@ fn snippet_name(key: &Token) -> Option<&str> {
 fn not_closed(start: &Position) -> String {
     format!(" (the block that begins at {start} is not closed)")
 }
-
-/// So many words may a configuration have, imports included.
-const MAX_TOKENS: usize = 4_000_000;

@@ -8,8 +8,8 @@ use crate::words::Words;
 
 /// Compiles a word as a regular expression.
 ///
-/// A configuration keeps the text of the result rather than the word: where only Go accepts
-/// the word, that text is its translation.
+/// A configuration keeps the text of the result rather than the word: where Go reads the word
+/// differently from the `regex` crate, that text is its translation.
 pub(crate) fn compile(words: &Words<'_>, pattern: &Token) -> Result<Regex, ConfigError> {
     portolan_expression::compile_regex(&pattern.text).map_err(|reason| {
         let message = format!("error parsing regexp: {reason}: `{}`", pattern.text);

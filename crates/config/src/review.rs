@@ -6,6 +6,7 @@
 pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;
 pub(crate) mod k8s_gateway;
+pub(crate) mod listener;
 pub(crate) mod pool;
 pub(crate) mod publish;
 pub(crate) mod tls;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::diagnostic::Sink;
 use crate::env::Env;
 use crate::form::Form;
@@ -71,7 +72,11 @@ impl Scope<'_> {
                 self.plugin.name(),
                 last.name.position
             );
-            self.sink.warn(&other.name.position, message);
+            if other.says_the_same(last) {
+                self.sink.warn(&other.name.position, message);
+            } else {
+                self.warn_ignored(&other.name, Extent::Whole, message);
+            }
         }
         Some(last)
     }
@@ -85,7 +90,7 @@ impl Scope<'_> {
             if self.plugin.form.has_property(word) {
                 message.push_str(&format!("; {INTO_BRACES}"));
             }
-            self.sink.warn(&token.position, message);
+            self.warn_ignored(token, Extent::Part, message);
         }
     }
 
@@ -119,12 +124,18 @@ impl Scope<'_> {
 
     /// The zones that words stand for, or the block's if there are none.
     pub(crate) fn zones_or_own(
-        &self,
+        &mut self,
         words: &Words<'_>,
         tokens: &[Token],
     ) -> Result<Vec<Name>, ConfigError> {
         if tokens.is_empty() {
-            Ok(self.zones.to_vec())
+            let at = &words.current().position;
+            let fits = self.sink.count_zones(self.zones.len(), at);
+            Ok(if fits {
+                self.zones.to_vec()
+            } else {
+                Vec::new()
+            })
         } else {
             words.zones(tokens)
         }

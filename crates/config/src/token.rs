@@ -50,6 +50,15 @@ pub(crate) struct Property {
 // === impl Token ===
 
 impl Token {
+    /// Returns another word at the same place, without copying the text of this one.
+    pub(crate) fn with_text(&self, text: String) -> Self {
+        Self {
+            text,
+            position: self.position.clone(),
+            ..*self
+        }
+    }
+
     /// Whether this opens a block.
     pub(crate) fn opens(&self) -> bool {
         !self.literal && self.text == "{"
@@ -70,6 +79,21 @@ impl Token {
         self.text
             .strip_suffix('{')
             .filter(|word| !self.literal && !word.is_empty())
+    }
+}
+
+// === impl Directive ===
+
+impl Directive {
+    /// Returns whether another occurrence has the same words.
+    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
+        self.words().eq(other.words())
+    }
+
+    fn words(&self) -> impl Iterator<Item = &str> {
+        let lines = self.block.iter().flatten();
+        let lines = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
+        self.arguments.iter().chain(lines).map(|it| &*it.text)
     }
 }
 

@@ -113,16 +113,7 @@ pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneError> {
 /// The reverse zones of a range, split on the next octet (IPv4) or nibble
 /// (IPv6).
 fn reverse_zones(range: IpNet) -> Vec<Name> {
-    // A zone cut falls between labels: RFC 1035 §3.5 makes one of each octet,
-    // RFC 3596 §2.5 one of each nibble.
-    let step = match range {
-        IpNet::V4(_) => 8,
-        IpNet::V6(_) => 4,
-    };
-    let length = range
-        .prefix_len()
-        .next_multiple_of(step)
-        .min(range.max_prefix_len());
+    let (step, length) = zone_cut(range);
     let dropped = usize::from((range.max_prefix_len() - length) / step);
     let Ok(subnets) = range.trunc().subnets(length) else {
         return Vec::new();
@@ -136,6 +127,27 @@ fn reverse_zones(range: IpNet) -> Vec<Name> {
             Some(name)
         })
         .collect()
+}
+
+/// Returns how many reverse zones a range stands for.
+pub(crate) fn reverse_zone_count(range: IpNet) -> usize {
+    1 << (zone_cut(range).1 - range.prefix_len())
+}
+
+/// Returns the bits of one label, and the prefix length of the reverse zones of a range.
+fn zone_cut(range: IpNet) -> (u8, u8) {
+    // A zone cut falls between labels: RFC 1035 §3.5 makes one of each octet,
+    // RFC 3596 §2.5 one of each nibble.
+    let step = match range {
+        IpNet::V4(_) => 8,
+        IpNet::V6(_) => 4,
+    };
+    (step, range.prefix_len().next_multiple_of(step))
+}
+
+/// Returns a name and each zone above it, the closest first.
+pub(crate) fn ancestors(name: &Name) -> impl Iterator<Item = Name> {
+    std::iter::successors(Some(name.clone()), Name::parent)
 }
 
 /// Zones as text.

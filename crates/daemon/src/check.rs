@@ -20,7 +20,7 @@ use prometheus::Registry;
 
 use crate::check::finding::Finding;
 use crate::cli::Options;
-use crate::load::{LoadError, Origin};
+use crate::load::{LoadError, Origin, redact};
 use crate::pipeline::check_zones;
 use crate::source::Directives;
 use crate::terminal::{complain, print};
@@ -67,7 +67,7 @@ fn tell(loaded: &Result<(Loaded, Origin), LoadError>, findings: &[Finding], is_v
                     true => format!("{origin}: valid, but {REFUSED}"),
                     false => format!("{origin}: valid"),
                 });
-                print(stages(&loaded.config).trim_end());
+                print(redact(&stages(&loaded.config)).trim_end());
             }
         }
         Err(error) => complain(&error.to_string()),

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use crate::cli::Options;
 use crate::load::Origin;
-use crate::terminal::{complain, print};
+use crate::terminal::{complain, print_verbatim};
 
 /// Prints the file named, or the one that would be served, in the other form.
 pub(crate) fn convert(options: &Options, file: Option<&str>) -> ExitCode {
@@ -14,7 +14,7 @@ pub(crate) fn convert(options: &Options, file: Option<&str>) -> ExitCode {
     };
     match origin.and_then(|origin| origin.convert(options.port)) {
         Ok(converted) => {
-            print(converted.text.trim_end());
+            print_verbatim(converted.text.trim_end());
             match converted.comments {
                 0 => {}
                 1 => complain("1 comment is left out"),

@@ -182,7 +182,7 @@ pub(crate) fn reporter(directive: &config::ErrorLog) -> ErrorReporter {
         Some(Rule {
             period: rule.period,
             // The pattern compiled when the configuration was read.
-            pattern: regex::Regex::new(&rule.pattern).ok()?,
+            pattern: portolan_expression::compile_regex(&rule.pattern).ok()?,
             level: match rule.level {
                 config::ReportLevel::Error => Level::Error,
                 config::ReportLevel::Warning => Level::Warning,

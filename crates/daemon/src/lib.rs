@@ -122,7 +122,9 @@ pub fn main(settled: fn()) -> ExitCode {
         Some(Command::Upstreams { asker }) => tell::upstreams(&cli.options, asker),
         Some(Command::Pools(asker)) => pools::command(&cli.options, asker),
         Some(Command::Wan(asker)) => wan::command(&cli.options, asker),
-        Some(Command::Import(from)) => report(import::corefile(from).map(|text| print(&text))),
+        Some(Command::Import(from)) => {
+            report(import::corefile(from).map(|text| terminal::print_verbatim(&text)))
+        }
         Some(Command::Top(args)) => top::top(&cli.options, args),
         Some(Command::Completions { shell }) => {
             print(completions::script(*shell).trim_end());

@@ -1,5 +1,7 @@
 //! Finding and reading the configuration.
 
+mod secrets;
+
 use std::io::Read as _;
 use std::path::Path;
 use std::{fmt, fs};
@@ -8,6 +10,8 @@ use portolan_config as config;
 use portolan_config::{Converted, Environment, Loaded};
 
 use crate::cli::Options;
+
+pub(crate) use self::secrets::redact;
 
 /// Where the configuration comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +108,7 @@ impl Origin {
                 loaded
             }),
         }
+        .inspect(|loaded| secrets::remember(&loaded.secrets))
         .map_err(LoadError::Mistakes)
     }
 
@@ -211,7 +216,11 @@ fn read_text(source: impl std::io::Read) -> std::io::Result<String> {
     let mut octets = Vec::new();
     source.take(MAX_FILE + 1).read_to_end(&mut octets)?;
     if octets.len() as u64 > MAX_FILE {
-        return Err(std::io::ErrorKind::FileTooLarge.into());
+        let message = format!("file too large: the limit is {} MiB", MAX_FILE >> 20);
+        return Err(std::io::Error::new(
+            std::io::ErrorKind::FileTooLarge,
+            message,
+        ));
     }
     Ok(config::text_of(octets))
 }

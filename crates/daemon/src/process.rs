@@ -90,7 +90,7 @@ pub(crate) fn warn(loaded: &Loaded) {
 /// for.
 pub(crate) fn banner(zones: &[String]) {
     for zone in zones {
-        tracing::info!(target: "banner", "{zone}");
+        tracing::info!(target: "banner", "{}", crate::load::redact(zone));
     }
     for line in version::lines() {
         tracing::info!(target: "banner", "{line}");

@@ -223,7 +223,10 @@ impl Supervisor {
         };
         self.note_up_to_date();
         // Each warning has been logged by itself.
-        let warnings = problems::config_warnings(&self.origin.to_string(), &loaded.warnings);
+        let ignored = loaded.ignored.iter().map(problems::directive_ignored);
+        self.problems
+            .replace_with(problems::DIRECTIVE_IGNORED, ignored, |_| ());
+        let warnings = problems::config_warnings(&self.origin.to_string(), loaded);
         self.problems
             .replace_with(problems::CONFIG_WARNINGS, warnings, |_| ());
         Ok(zones)

@@ -11,7 +11,14 @@ pub(crate) fn is_plain() -> bool {
 }
 
 /// Prints a line for whoever asked; a closed pipe is no error.
+///
+/// Bidirectional and C1 control characters are escaped as in JSON, which the text may be.
 pub(crate) fn print(text: &str) {
+    print_verbatim(&portolan_telemetry::escape::json(text));
+}
+
+/// Prints a configuration, in which every character counts.
+pub(crate) fn print_verbatim(text: &str) {
     drop(writeln!(std::io::stdout(), "{text}"));
 }
 
@@ -19,7 +26,7 @@ pub(crate) fn print(text: &str) {
 /// have control characters, which are not the terminal's to obey.
 pub(crate) fn complain(text: &str) {
     let mut shown = String::with_capacity(text.len() + 1);
-    for line in text.lines() {
+    for line in crate::load::redact(text).lines() {
         log::escape(line, &mut shown);
         shown.push('\n');
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::directive::file::DEFAULT_RELOAD;
 use crate::directive::file::read_reload;
 use crate::form::Form;
@@ -84,7 +85,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         if auto.path.as_os_str().is_empty() {
             let message = "'auto' has no directory and serves no zones: remove it, or write \
                            'directory DIRECTORY' into its braces";
-            scope.warn_at(&directive.name, message);
+            scope.warn_ignored(&directive.name, Extent::Whole, message);
             continue;
         }
         directories.push(Located::new(auto, &directive.name.position));

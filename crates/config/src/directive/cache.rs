@@ -5,6 +5,7 @@ use std::time::Duration;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::duration::SignedDuration;
 use crate::form::Form;
 use crate::form::Missing;
@@ -191,8 +192,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     if let Some(token) = prefer_positive {
         match &mut cache.serve_stale {
             Some(serve_stale) => serve_stale.prefer_positive = true,
-            None => scope.sink.warn(
-                &token.position,
+            None => scope.warn_ignored(
+                &token,
+                Extent::Part,
                 "serve_stale_policy has no effect without serve_stale",
             ),
         }
@@ -433,7 +435,7 @@ fn read_policy(words: &mut Words<'_>) -> Result<(), ConfigError> {
 /// Reads `success|denial [ZONES…]`.
 fn read_disable(
     words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    scope: &mut Scope<'_>,
     cache: &mut Cache,
 ) -> Result<(), ConfigError> {
     let kind = words.expect()?;

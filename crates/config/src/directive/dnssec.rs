@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
@@ -93,7 +94,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         let message = "'dnssec' has no key, so it signs nothing, and it never validates: remove \
                        it, or make a key with 'dnssec-keygen -a 13 -f KSK ZONE' and write \
                        'key file KEY' into its braces";
-        scope.warn_at(&directive.name, message);
+        scope.warn_ignored(&directive.name, Extent::Whole, message);
         return None;
     }
     Some(Located::new(dnssec, &directive.name.position))

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::address::ListenAddress;
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::form::Form;
 use crate::form::Missing;
 use crate::form::Part;
@@ -94,7 +95,8 @@ fn read(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Dnstap>>
     let endpoint = match read_endpoint(&first.text, scope) {
         Ok(endpoint) => endpoint,
         Err(reason) => {
-            scope.warn_at(first, format!("{reason}; this 'dnstap' is ignored"));
+            let message = format!("{reason}; this 'dnstap' is ignored");
+            scope.warn_ignored(first, Extent::Whole, message);
             return None;
         }
     };
@@ -105,7 +107,7 @@ fn read(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Dnstap>>
             "version" => dnstap.version = Some(words.expect()?.text.clone()),
             "extra" => dnstap.extra.clone_from(&words.expect()?.text),
             "skipverify" | "tls" => {
-                scope.warn_at(words.current(), VERIFIED);
+                scope.warn_ignored(words.current(), Extent::Part, VERIFIED);
                 words.rest();
             }
             _ => scope.ignore_property(words),

@@ -165,7 +165,8 @@ fn read_pattern(words: &Words<'_>, pattern: &Token) -> Result<String, ConfigErro
             format!("consolidate pattern of {length} characters is longer than {MAX_PATTERN}"),
         ));
     }
-    Ok(pattern::compile(words, pattern)?.to_string())
+    // The log quotes the pattern as it was written.
+    pattern::compile(words, pattern).map(|_| pattern.text.clone())
 }
 
 /// Longest pattern, in characters.

@@ -57,7 +57,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `FILE [ZONES…]`.
-fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<ZoneFile, ConfigError> {
+fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<ZoneFile, ConfigError> {
     let path = words.expect()?;
     if path.text.is_empty() {
         return Err(words.error("the name of the zone file is empty"));

@@ -15,6 +15,7 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::form::Form;
 use crate::form::Missing;
 use crate::form::Part;
@@ -311,8 +312,9 @@ fn check(scope: &mut Scope<'_>, directive: &Directive, forward: &Forward) {
     }
     let encrypted = forward.to.iter().any(Upstream::is_encrypted);
     if !encrypted && (forward.tls.is_some() || forward.tls_server_name.is_some()) {
-        scope.sink.warn(
-            &directive.name.position,
+        scope.warn_ignored(
+            &directive.name,
+            Extent::Part,
             "tls and tls_servername have no effect: no upstream is tls:// or https://",
         );
     }

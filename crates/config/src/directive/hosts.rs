@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::directive::fallthrough;
 use crate::directive::fallthrough::Fallthrough;
 use crate::directive::loadbalance::networks;
@@ -220,8 +221,9 @@ fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
     let rest = words.rest();
     if !is_address(&first.text) {
         let suggestion = suggestion(&first.text, FORM.property_names());
-        scope.sink.warn(
-            &first.position,
+        scope.warn_ignored(
+            first,
+            Extent::Part,
             format!(
                 "'{}' is neither an address nor a property of hosts{suggestion}: \
                  the line is left out",
@@ -232,7 +234,7 @@ fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
     }
     if rest.is_empty() {
         let message = format!("'{}' has no name: the line is left out", first.text);
-        scope.sink.warn(&first.position, message);
+        scope.warn_ignored(first, Extent::Part, message);
         return;
     }
     let line: Vec<&str> = std::iter::once(first)

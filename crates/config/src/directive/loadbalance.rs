@@ -1,12 +1,13 @@
 //! `loadbalance`: the order of several addresses in an answer.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use portolan_expression::parse_range;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::form::Form;
 use crate::form::Part;
 use crate::form::Property;
@@ -75,7 +76,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             "reload" => {
                 let LoadBalancePolicy::Weighted { reload, .. } = &mut balance.policy else {
                     let message = "reload is ignored: it belongs to 'loadbalance weighted FILE'";
-                    scope.warn_at(words.current(), message);
+                    scope.warn_ignored(words.current(), Extent::Part, message);
                     words.take();
                     return Ok(());
                 };
@@ -123,13 +124,10 @@ pub(crate) fn networks(words: &mut Words<'_>) -> Result<Vec<IpNet>, ConfigError>
 /// The range of addresses a word says. A single address is a range of one.
 pub(crate) fn network(words: &Words<'_>, token: &Token) -> Result<IpNet, ConfigError> {
     let text = token.text.as_str();
-    text.parse::<IpNet>()
-        .map(|network| network.trunc())
-        .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
-        .map_err(|_| {
-            words.error_at(
-                token,
-                format!("illegal CIDR notation {text:?} (as in 192.0.2.0/24)"),
-            )
-        })
+    parse_range(text).ok_or_else(|| {
+        words.error_at(
+            token,
+            format!("illegal CIDR notation {text:?} (as in 192.0.2.0/24)"),
+        )
+    })
 }

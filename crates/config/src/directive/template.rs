@@ -86,7 +86,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `CLASS TYPE [ZONES...]`.
-fn read_arguments(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<Template, ConfigError> {
+fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Template, ConfigError> {
     let class = words.expect()?;
     let class = match mnemonic::class(&class.text) {
         Some(Class::ANY) => None,

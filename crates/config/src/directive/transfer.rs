@@ -159,7 +159,8 @@ pub(crate) fn server(words: &Words<'_>, token: &Token) -> Result<SocketAddr, Con
     };
     let alone = text.parse().ok();
     let alone = alone.map(|address: IpAddr| SocketAddr::new(address, DEFAULT_PORT));
-    alone.or_else(with_port).ok_or_else(|| {
+    let canonical = |it: SocketAddr| SocketAddr::new(it.ip().to_canonical(), it.port());
+    alone.or_else(with_port).map(canonical).ok_or_else(|| {
         let message = format!("'{text}' is no IP address (as in 192.0.2.53 or [2001:db8::1]:5300)");
         words.error_at(token, message)
     })

@@ -65,16 +65,20 @@ fn read_condition(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<String
     let mut text = String::new();
     // How many characters come before each word.
     let mut starts = Vec::new();
+    let mut length = 0;
     for token in words.some()? {
         if !text.is_empty() {
             text.push(' ');
+            length += 1;
         }
-        starts.push((text.chars().count(), token));
-        text.push_str(&as_written(token));
+        starts.push((length, token));
+        let word = as_written(token);
+        length += word.chars().count();
+        text.push_str(&word);
     }
     let position_of = |at: usize| {
-        let mut before = starts.iter().rev();
-        let Some((start, token)) = before.find(|(start, _)| *start <= at) else {
+        let before = starts.partition_point(|(start, _)| *start <= at);
+        let Some((start, token)) = before.checked_sub(1).and_then(|it| starts.get(it)) else {
             return words.current().position.clone();
         };
         // What is within quotes may be in another line than they begin in.

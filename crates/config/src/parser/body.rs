@@ -18,7 +18,7 @@ impl Parser<'_> {
     /// Reads directives to the closing brace of the block that begins at
     /// `braced`, or to the end of the file.
     pub(super) fn directives(&mut self, braced: Option<&Position>, into: &mut Vec<Directive>) {
-        while let Some(token) = self.take() {
+        while let Some(token) = self.stream.take() {
             if token.closes() {
                 if braced.is_some() {
                     return;
@@ -46,7 +46,9 @@ impl Parser<'_> {
             block: None,
         };
         while self.stream.continues_line() && !self.stream.peek().is_some_and(Token::closes) {
-            let Some(token) = self.take() else { break };
+            let Some(token) = self.stream.take() else {
+                break;
+            };
             if token.is_empty_block() {
                 self.warn_empty_block(&token);
                 directive.block = Some(Vec::new());
@@ -87,7 +89,7 @@ impl Parser<'_> {
         let mut line = Vec::new();
         loop {
             let continues = self.stream.continues_line();
-            let Some(token) = self.take() else {
+            let Some(token) = self.stream.take() else {
                 let why = not_closed(&directive.position);
                 self.error_at_last(&format!("Unexpected EOF{why}"));
                 break;
@@ -120,7 +122,7 @@ impl Parser<'_> {
     fn skip_block(&mut self) {
         let mut depth = 1_usize;
         while depth > 0 {
-            match self.take() {
+            match self.stream.take() {
                 Some(token) if token.opens() => depth += 1,
                 Some(token) if token.closes() => depth -= 1,
                 Some(_) => {}

@@ -57,6 +57,7 @@ impl Parser<'_> {
         if let Some(tokens) = self.snippets.get(&target.text) {
             self.snippet_imports += 1;
             let tokens = Arc::clone(tokens);
+            self.count(&tokens, target);
             return self.within(
                 self.snippet_imports,
                 MAX_SNIPPET_IMPORTS,
@@ -71,6 +72,9 @@ impl Parser<'_> {
         }
         let mut sources = Vec::new();
         for path in self.paths_of(target)? {
+            if self.sink.has_stopped() {
+                break;
+            }
             self.file_imports += 1;
             sources.push(self.read(&path, target)?);
         }
@@ -87,6 +91,12 @@ impl Parser<'_> {
         )
     }
 
+    /// Counts words that are read once more. The lexer has counted their first reading.
+    fn count(&mut self, tokens: &[Token], target: &Token) {
+        let bytes = tokens.iter().map(|token| token.text.len()).sum();
+        self.sink.count_words(tokens.len(), bytes, &target.position);
+    }
+
     /// Pushes the sources unless too much has been imported.
     fn within(
         &mut self,
@@ -96,7 +106,7 @@ impl Parser<'_> {
         message: String,
         sources: Vec<Arc<[Token]>>,
     ) -> Result<(), ConfigError> {
-        if count > limit {
+        if count > limit || self.sink.has_stopped() {
             // What is left would import as much again.
             self.give_up();
             return Err(ConfigError::parsing(&target.position, message));
@@ -153,7 +163,9 @@ impl Parser<'_> {
     /// The words of a file.
     fn read(&mut self, path: &Path, target: &Token) -> Result<Arc<[Token]>, ConfigError> {
         if let Some(tokens) = self.files.get(path) {
-            return Ok(Arc::clone(tokens));
+            let tokens = Arc::clone(tokens);
+            self.count(&tokens, target);
+            return Ok(tokens);
         }
         let shown = path.display();
         let text = read_text(path).map_err(|problem| {
@@ -233,7 +245,7 @@ fn matches(directory: &Path, pattern: &str) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = paths
         .filter_map(Result::ok)
         .filter(|path| !path.is_dir())
-        .take(MAX_FILE_IMPORTS)
+        .take(MAX_FILE_IMPORTS + 1)
         .collect();
     paths.sort();
     paths

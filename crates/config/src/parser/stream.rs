@@ -17,8 +17,6 @@ pub(super) struct Stream {
     crossed: bool,
     /// The last word taken.
     last: Option<Token>,
-    /// How many words have been taken.
-    taken: usize,
 }
 
 /// One source and how far it has been read.
@@ -43,7 +41,6 @@ impl Stream {
             frames,
             crossed: true,
             last: None,
-            taken: 0,
         }
     }
 
@@ -74,7 +71,6 @@ impl Stream {
         let frame = self.frames.last_mut()?;
         let mut token = frame.tokens.get(frame.next)?.clone();
         frame.next += 1;
-        self.taken += 1;
         token.first_on_line |= std::mem::take(&mut self.crossed);
         self.last = Some(token.clone());
         Some(token)
@@ -92,11 +88,6 @@ impl Stream {
     /// The last word taken.
     pub(super) fn last(&self) -> Option<&Token> {
         self.last.as_ref()
-    }
-
-    /// How many words have been taken.
-    pub(super) fn taken(&self) -> usize {
-        self.taken
     }
 
     /// Gives up on everything that is left.

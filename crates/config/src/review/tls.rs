@@ -1,8 +1,10 @@
 //! Whether keys and directives about encrypted listeners fit one another.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use crate::diagnostic::ConfigError;
+use crate::diagnostic::Extent;
 use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
 use crate::directive::tls::ClientAuth;
@@ -13,58 +15,70 @@ use crate::position::Located;
 
 /// Checks that encrypted listeners have a certificate, and their directives a listener.
 pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
-    let mut seen = BTreeSet::new();
+    check_directives(blocks, sink);
+    let mut listeners = BTreeMap::new();
     for block in blocks {
-        check_directives(block, sink);
-        for key in &block.keys {
-            if key.scheme != Scheme::Dns && seen.insert((key.scheme, key.port)) {
-                check_listener(key, blocks, sink);
+        for key in block.keys.iter().filter(|key| key.scheme != Scheme::Dns) {
+            let entry = listeners.entry((key.scheme, key.port));
+            let (_, sharing) = entry.or_insert((key, Vec::<&ServerBlock>::new()));
+            if !sharing
+                .last()
+                .is_some_and(|it| std::ptr::eq(*it, &raw const block.value))
+            {
+                sharing.push(block);
             }
         }
+    }
+    for (key, sharing) in listeners.values() {
+        check_listener(key, sharing, sink);
     }
 }
 
 /// Doubts directives for a scheme that no key of their block has.
-fn check_directives(block: &ServerBlock, sink: &mut Sink) {
-    let has = |scheme| block.keys.iter().any(|key| key.scheme == scheme);
-    let is_encrypted = block.keys.iter().any(|key| key.scheme != Scheme::Dns);
-    for (name, written, is_used) in [
-        (
-            "tls",
-            block.tls.as_ref().map(|it| &it.position),
-            is_encrypted,
-        ),
-        (
-            "https",
-            block.https.as_ref().map(|it| &it.position),
-            has(Scheme::Https),
-        ),
-        (
-            "quic",
-            block.quic.as_ref().map(|it| &it.position),
-            has(Scheme::Quic),
-        ),
-    ] {
-        if let Some(position) = written.filter(|_| !is_used) {
-            let upper = name.to_uppercase();
-            sink.warn(
-                position,
-                format!(
-                    "no key of this block is for {upper}: write '{name}://.' beside the others"
-                ),
-            );
+fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
+    let mut used = BTreeSet::new();
+    let mut unused = Vec::new();
+    for block in blocks {
+        let has = |scheme| block.keys.iter().any(|key| key.scheme == scheme);
+        let is_encrypted = block.keys.iter().any(|key| key.scheme != Scheme::Dns);
+        for (name, written, is_used) in [
+            (
+                "tls",
+                block.tls.as_ref().map(|it| &it.position),
+                is_encrypted,
+            ),
+            (
+                "https",
+                block.https.as_ref().map(|it| &it.position),
+                has(Scheme::Https),
+            ),
+            (
+                "quic",
+                block.quic.as_ref().map(|it| &it.position),
+                has(Scheme::Quic),
+            ),
+        ] {
+            match is_used {
+                true => used.extend(written),
+                false => unused.extend(written.map(|position| (name, position))),
+            }
+        }
+    }
+    for (name, position) in unused {
+        let upper = name.to_uppercase();
+        let message =
+            format!("no key of this block is for {upper}: write '{name}://.' beside the others");
+        // The line of a snippet may have its effect in another block.
+        match used.contains(position) {
+            true => sink.warn(position, message),
+            false => sink.warn_ignored(name, Extent::Whole, position, message),
         }
     }
 }
 
 /// Checks the listener of a key.
-fn check_listener(key: &Located<Key>, blocks: &[Located<ServerBlock>], sink: &mut Sink) {
-    let is_alike = |other: &Located<Key>| (other.scheme, other.port) == (key.scheme, key.port);
-    let sharing = || {
-        blocks
-            .iter()
-            .filter(|block| block.keys.iter().any(is_alike))
-    };
+fn check_listener(key: &Located<Key>, blocks: &[&ServerBlock], sink: &mut Sink) {
+    let sharing = || blocks.iter();
     let Some((first, tls)) = sharing().find_map(|block| Some((block, block.tls.as_ref()?))) else {
         let scheme = key.scheme.as_str().to_uppercase();
         let message = format!("DNS over {scheme} needs a certificate: {USAGE}");
@@ -85,7 +99,7 @@ fn check_listener(key: &Located<Key>, blocks: &[Located<ServerBlock>], sink: &mu
                 && (own.client_auth, &own.authorities) != (tls.client_auth, &tls.authorities);
             match has_own_clients {
                 true => sink.error(ConfigError::plugin("tls", &own.position, message)),
-                false => sink.warn(&own.position, message),
+                false => sink.warn_ignored("tls", Extent::Whole, &own.position, message),
             }
         }
     }

@@ -3,8 +3,11 @@
 //! The prediction uses samples: every zone that is mentioned anywhere in the block. A zone and the
 //! names just below it are within the same zones, so no other names need to be looked at. Where
 //! the configuration leaves doubt, a stage counts as reached.
+//!
+//! Trying each sample on each stage is quadratic. In a large block, only `forward` directives are
+//! judged, each by one look-up of the zones above it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_proto::{Class, Name};
 
@@ -15,7 +18,10 @@ use crate::directive::rewrite::{NameKind, RewriteStep};
 use crate::directive::template::Template;
 use crate::directive::{Occurrence, ServerBlock};
 use crate::position::{Located, Position};
-use crate::zone::list;
+use crate::zone::{ancestors, list};
+
+/// A block with more names and directives than this is large.
+const MAX_SAMPLED: usize = 500;
 
 /// The parts of a block that decide how far a query gets.
 pub(super) struct Route<'a> {
@@ -24,6 +30,8 @@ pub(super) struct Route<'a> {
     pub(super) locals: Vec<LocalStage<'a>>,
     /// The names to try. Queries for each of them can arrive at the block's first stage.
     samples: BTreeSet<Name>,
+    /// In a large block, the index of the first `forward` of each zone that keeps all its names.
+    large: Option<BTreeMap<&'a Name, usize>>,
 }
 
 /// A stage that knows names itself.
@@ -58,6 +66,21 @@ enum Passes {
 impl<'a> Route<'a> {
     /// Collects the local stages and the samples of a block. `everywhere` is the root zone.
     pub(super) fn of(block: &'a ServerBlock, everywhere: &'a [Name]) -> Self {
+        let locals = local_stages(block, everywhere);
+        let size = block.mentioned().count() + block.rewrite.len() + locals.len();
+        if size > MAX_SAMPLED {
+            // Of equal keys the last one stays.
+            let forwards = block.forward.iter().enumerate().rev();
+            let keepers = forwards.filter(|(_, it)| it.except.is_empty() && !hands_over(it));
+            let mut first = BTreeMap::new();
+            first.extend(keepers.map(|(index, it)| (&it.from, index)));
+            return Self {
+                block,
+                locals,
+                samples: BTreeSet::from([Name::root()]),
+                large: Some(first),
+            };
+        }
         let is_routed = |name: &&Name| {
             block.zones().any(|zone| name.is_within(zone)) && !block.shadowed.contains_key(*name)
         };
@@ -74,8 +97,9 @@ impl<'a> Route<'a> {
         }
         Self {
             block,
-            locals: local_stages(block, everywhere),
+            locals,
             samples,
+            large: None,
         }
     }
 
@@ -84,7 +108,7 @@ impl<'a> Route<'a> {
         let stage = reached(local.name, local.position, local.describe(&self.samples));
         // Sources also feed zones, publishers, other members and aliases, so they can be useful
         // although no query arrives for their names. Only the directives of zones are judged.
-        if !local.is_zone() {
+        if !local.is_zone() || self.large.is_some() {
             return stage;
         }
         // The transfer of a zone is answered before any template.
@@ -102,6 +126,9 @@ impl<'a> Route<'a> {
         note: String,
         takes: impl Fn(&Name) -> bool,
     ) -> StageInfo {
+        if self.large.is_some() {
+            return reached(name, position, note);
+        }
         let stage = self.judge_arrival(reached(name, position, note), &takes);
         let arrives = |name: &&Name| takes(name) && self.final_template(name).is_none();
         let taken: Vec<&Name> = self.samples.iter().filter(arrives).collect();
@@ -158,16 +185,18 @@ impl<'a> Route<'a> {
         forward: &Located<Forward>,
         earlier: &[Located<Forward>],
     ) -> StageInfo {
-        let keeps = |other: &Forward, name: &Name| {
-            other.covers(name) && other.next.is_empty() && !other.next_on_nodata
-        };
+        let keeps = |other: &Forward, name: &Name| other.covers(name) && !hands_over(other);
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
         let note = format!("asks upstreams for names within {}", forward.from);
-        let mut covered = self.samples.iter().filter(|name| forward.covers(name));
-        let taker = covered.find_map(|name| earlier.iter().find(|it| keeps(it, name)));
-        if let Some(taker) = taker
-            && !self.samples.iter().any(left)
-        {
+        let taker = if let Some(first) = &self.large {
+            let above = ancestors(&forward.from).filter_map(|zone| first.get(&zone).copied());
+            above.min().and_then(|index| earlier.get(index))
+        } else {
+            let mut covered = self.samples.iter().filter(|name| forward.covers(name));
+            let taker = covered.find_map(|name| earlier.iter().find(|it| keeps(it, name)));
+            taker.filter(|_| !self.samples.iter().any(left))
+        };
+        if let Some(taker) = taker {
             let (from, at) = (&taker.from, &taker.position);
             let remedy = match *from == forward.from {
                 true => format!("Move its upstreams to the forward at {at}, and remove it."),
@@ -198,7 +227,7 @@ impl<'a> Route<'a> {
         let stage = self.judge(found.name, found.position, found.note.clone(), is_left);
         let mut samples = self.samples.iter();
         match samples.find_map(|name| forwards.iter().find(|it| it.covers(name))) {
-            Some(forward) if !self.samples.iter().any(is_left) => {
+            Some(forward) if self.large.is_none() && !self.samples.iter().any(is_left) => {
                 let at = &forward.position;
                 let remedy = format!("Remove {}, or narrow the forward at {at}.", found.name);
                 never_reached(stage, format!("'forward' at {at} takes every name"), remedy)
@@ -408,6 +437,10 @@ fn rewrite_target(step: &RewriteStep) -> Option<Name> {
         NameKind::Prefix | NameKind::Substring | NameKind::Regex => ".",
     };
     Some(zone.parse().unwrap_or_else(|_| Name::root()))
+}
+
+fn hands_over(forward: &Forward) -> bool {
+    !forward.next.is_empty() || forward.next_on_nodata
 }
 
 fn is_reverse(name: &Name) -> bool {

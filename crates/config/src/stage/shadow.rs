@@ -1,20 +1,28 @@
 //! Finds the names that a server block loses to other blocks on its listeners.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
 use crate::directive::bind::BindTarget;
-use crate::key::Key;
+use crate::key::Scheme;
 use crate::position::{Located, Position};
+use crate::zone::ancestors;
 
 /// Records in each block which of the zones that it mentions go to another block.
 pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {
     let routes = Routes::new(blocks);
     let shadowed = |(index, block): (usize, &Located<ServerBlock>)| {
-        let names = block.mentioned().filter_map(|name| {
-            let position = routes.winner(index, block, name)?;
+        let mut own = Ports::new();
+        for key in &block.keys {
+            for zone in &key.zones {
+                own.entry(zone).or_default().insert((key.scheme, key.port));
+            }
+        }
+        let names: BTreeSet<&Name> = block.mentioned().collect();
+        let names = names.into_iter().filter_map(|name| {
+            let position = routes.winner(index, block, &own, name)?;
             Some((name.clone(), Located::new((), position)))
         });
         names.collect::<BTreeMap<_, _>>()
@@ -25,14 +33,20 @@ pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {
     }
 }
 
-/// The keys of the blocks without view conditions, by zone, with the index of their block.
-struct Routes<'a>(BTreeMap<&'a Name, Vec<(usize, &'a Key, &'a Located<ServerBlock>)>>);
+/// The schemes and ports of each zone of a block.
+type Ports<'a> = BTreeMap<&'a Name, BTreeSet<(Scheme, u16)>>;
+
+/// Blocks with their indexes.
+type Blocks<'a> = Vec<(usize, &'a Located<ServerBlock>)>;
+
+/// The blocks without view conditions, by zone and then by scheme and port.
+struct Routes<'a>(BTreeMap<&'a Name, BTreeMap<(Scheme, u16), Blocks<'a>>>);
 
 // === impl Routes ===
 
 impl<'a> Routes<'a> {
     fn new(blocks: &'a [Located<ServerBlock>]) -> Self {
-        let mut routes = BTreeMap::<_, Vec<_>>::new();
+        let mut routes = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
         for (index, block) in blocks.iter().enumerate() {
             if block.view.iter().any(|view| !view.conditions.is_empty()) {
                 continue;
@@ -42,7 +56,9 @@ impl<'a> Routes<'a> {
                     routes
                         .entry(zone)
                         .or_default()
-                        .push((index, &key.value, block));
+                        .entry((key.scheme, key.port))
+                        .or_default()
+                        .push((index, block));
                 }
             }
         }
@@ -51,19 +67,23 @@ impl<'a> Routes<'a> {
 
     /// Returns the position of a block that gets the queries for `name`, if `block` has a zone for
     /// the name but loses it on each of its listeners.
-    fn winner(&self, index: usize, block: &ServerBlock, name: &Name) -> Option<&'a Position> {
+    fn winner(
+        &self,
+        index: usize,
+        block: &ServerBlock,
+        own: &Ports<'_>,
+        name: &Name,
+    ) -> Option<&'a Position> {
         let mut winner = None;
-        for key in &block.keys {
-            for zone in key.zones.iter().filter(|zone| name.is_within(zone)) {
+        for zone in ancestors(name) {
+            for port in own.get(&zone).into_iter().flatten() {
                 for address in addresses(block) {
-                    let closer = std::iter::successors(Some(name.clone()), Name::parent);
-                    let mut closer = closer.take_while(|other| other.is_within(zone));
+                    let mut closer = ancestors(name).take_while(|other| other.is_within(&zone));
                     winner = Some(closer.find_map(|other_zone| {
-                        let mut others = self.0.get(&other_zone)?.iter();
-                        let (.., other) = others.find(|(other_index, other_key, other)| {
+                        let mut others = self.0.get(&other_zone)?.get(port)?.iter();
+                        let (_, other) = others.find(|(other_index, other)| {
                             *other_index != index
-                                && (other_zone != *zone || *other_index < index)
-                                && (other_key.scheme, other_key.port) == (key.scheme, key.port)
+                                && (other_zone != zone || *other_index < index)
                                 && (other.bind == block.bind || listens_on(other, address))
                         })?;
                         Some(&other.position)

@@ -137,7 +137,9 @@ fn zones(server: &DeTable<'_>, source: &mut Source<'_>) -> Option<Vec<Token>> {
     for zone in &mut zones {
         let written = source.replaced(zone);
         let has_port = ZoneText::split(&written).is_ok_and(|parts| parts.port.is_some());
-        if let Some(port) = port.as_ref().filter(|_| !has_port) {
+        if let Some(port) = port.as_ref().filter(|_| !has_port)
+            && source.count_bytes(port.text.len(), port)
+        {
             zone.text = format!("{}:{}", zone.text, port.text);
         }
         // As in a Corefile, a value may be several zones.

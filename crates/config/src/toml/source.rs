@@ -14,6 +14,8 @@ use crate::env::expand_all;
 use crate::position::Position;
 use crate::token::Token;
 
+const STRIDE: usize = 128;
+
 /// A value, and where it stands.
 pub(super) type Node<'t> = Spanned<DeValue<'t>>;
 
@@ -25,6 +27,9 @@ pub(super) struct Source<'a> {
     text: &'a str,
     /// Where each line begins, in octets.
     line_starts: Vec<usize>,
+    /// The number of characters before each multiple of [`STRIDE`] bytes. A whole array may be on
+    /// one line, so columns cannot be counted from its start.
+    characters: Vec<usize>,
     /// What becomes of references to the environment.
     references: References,
     /// The environment.
@@ -46,7 +51,13 @@ impl<'a> Source<'a> {
     ) -> Self {
         let breaks = text.match_indices('\n').map(|(offset, _)| offset + 1);
         let line_starts = std::iter::once(0).chain(breaks).collect();
+        let counts = text.as_bytes().chunks(STRIDE).scan(0, |sum, chunk| {
+            *sum += count_characters(chunk);
+            Some(*sum)
+        });
+        sink.secrets.search(text);
         Self {
+            characters: std::iter::once(0).chain(counts).collect(),
             file: Arc::clone(file),
             text,
             line_starts,
@@ -60,6 +71,11 @@ impl<'a> Source<'a> {
     pub(super) fn error(&mut self, offset: usize, message: impl Into<String>) {
         let position = self.position(offset);
         self.sink.error(ConfigError::parsing(&position, message));
+    }
+
+    /// Counts bytes that are added to a word. Returns whether reading may go on.
+    pub(super) fn count_bytes(&mut self, bytes: usize, word: &Token) -> bool {
+        self.sink.count_words(0, bytes, &word.position)
     }
 
     /// Notes a doubt at an octet.
@@ -90,19 +106,29 @@ impl<'a> Source<'a> {
             .partition_point(|start| *start <= offset)
             .max(1);
         let start = self.line_starts.get(line - 1).copied().unwrap_or_default();
-        let before = self.text.get(start..offset).unwrap_or_default();
+        let before = self
+            .characters_before(offset)
+            .saturating_sub(self.characters_before(start));
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         Position {
             file: Arc::clone(&self.file),
             line: number(line),
-            column: number(before.chars().count()).saturating_add(1),
+            column: number(before).saturating_add(1),
         }
+    }
+
+    fn characters_before(&self, offset: usize) -> usize {
+        let rest = self.text.as_bytes().get(offset - offset % STRIDE..offset);
+        let counted = self.characters.get(offset / STRIDE).copied();
+        counted.unwrap_or_default() + rest.map_or(0, count_characters)
     }
 
     /// The text before an octet, on its line.
     pub(super) fn line_before(&self, offset: usize) -> &'a str {
-        let before = self.text.get(..offset).unwrap_or_default();
-        before.rsplit('\n').next().unwrap_or_default()
+        let lines = self.line_starts.partition_point(|start| *start <= offset);
+        let start = self.line_starts.get(lines.saturating_sub(1)).copied();
+        let before = self.text.get(start.unwrap_or_default()..offset);
+        before.unwrap_or_default()
     }
 
     /// A value as it is written, if it is on one line.
@@ -140,10 +166,9 @@ impl<'a> Source<'a> {
     pub(super) fn split(&self, token: &Token) -> Vec<Token> {
         let words = words_of(&token.text).into_iter();
         let split = words.map(|(text, literal)| Token {
-            text,
             // As in a Corefile, a value may be several words here.
             literal: literal || self.references == References::Replaced,
-            ..token.clone()
+            ..token.with_text(text)
         });
         split.collect()
     }
@@ -185,11 +210,17 @@ impl<'a> Source<'a> {
     }
 }
 
+/// Counts the characters that begin in a piece of UTF-8.
+fn count_characters(bytes: &[u8]) -> usize {
+    bytes.iter().filter(|byte| **byte & 0xc0 != 0x80).count()
+}
+
 /// The words of a line, and whether they are quoted: those between double quotes are one word,
 /// as in a Corefile, and so is a reference whose default has spaces.
 fn words_of(line: &str) -> Vec<(String, bool)> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
+    let after_last_brace = line.rsplit('}').next().unwrap_or_default().len();
     while !rest.is_empty() {
         let quoted = rest.strip_prefix('"').and_then(|rest| {
             let (word, rest) = rest.split_once('"')?;
@@ -204,7 +235,7 @@ fn words_of(line: &str) -> Vec<(String, bool)> {
         let mut is_reference = false;
         let mut before = '\0';
         let end = rest.find(|c: char| {
-            let begins = before == '{' && c == '$' && rest.contains('}');
+            let begins = before == '{' && c == '$' && rest.len() > after_last_brace;
             is_reference = begins || is_reference && c != '}';
             before = c;
             c.is_whitespace() && !is_reference

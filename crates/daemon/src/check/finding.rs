@@ -6,7 +6,7 @@ use portolan_config::{ConfigError, Position, Warning};
 use portolan_files::zones;
 use serde_json::{Value, json};
 
-use crate::load::LoadError;
+use crate::load::{LoadError, redact};
 
 /// A mistake, or something doubtful.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ impl Finding {
             "line": self.position.line,
             "column": self.position.column,
             "severity": if self.is_mistake { "error" } else { "warning" },
-            "message": self.message,
+            "message": redact(&self.message),
         })
     }
 }

@@ -7,6 +7,7 @@ use portolan_server::Trace;
 
 use super::stamp;
 use crate::at_work::Layout;
+use crate::load::redact;
 
 /// Returns all current problems, worst first.
 pub(super) fn all() -> Vec<Problem> {
@@ -58,10 +59,10 @@ fn shown(Active { problem, since }: Active) -> Problem {
     Problem {
         code: problem.kind.code.to_owned(),
         severity: problem.kind.severity.as_str().to_owned(),
-        subject: problem.subject,
-        title: problem.title,
-        text: problem.detail,
-        remedy: problem.remedy,
+        subject: redact(&problem.subject),
+        title: redact(&problem.title),
+        text: redact(&problem.detail),
+        remedy: redact(&problem.remedy),
         since: Some(stamp(since)),
     }
 }

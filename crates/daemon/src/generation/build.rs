@@ -82,13 +82,9 @@ impl<'a> Build<'a> {
             let counted = self.exported.contains(&listener);
             let unrouted = counted.then(|| self.parts.server_families.block(&label, "dropped", ""));
             // Several blocks may have a zone, each by its view.
-            let mut served: Vec<&Name> = Vec::new();
-            for (zone, _) in &zones {
-                if !served.contains(&zone) {
-                    served.push(zone);
-                }
-            }
-            let served = served.into_iter().map(|zone| (zone.clone(), listener));
+            let mut seen = BTreeSet::new();
+            let served = zones.iter().filter(|(zone, _)| seen.insert(zone));
+            let served = served.map(|(zone, _)| (zone.clone(), listener));
             self.next.plan.zones.extend(served);
             let routing = self
                 .listeners

@@ -1,7 +1,7 @@
 //! The listeners of a configuration. Of the blocks that share one, the first that has a
 //! directive about it decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -100,9 +100,10 @@ fn blocks_by_listener<'c>(
 ) -> anyhow::Result<BTreeMap<ListenAddr, Vec<&'c ServerBlock>>> {
     let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for block in &config.blocks {
-        for key in &block.keys {
-            for addr in addresses::listeners_among(&block.bind, key.scheme, key.port, interfaces)?
-                .into_keys()
+        let ports: BTreeSet<_> = block.keys.iter().map(|it| (it.scheme, it.port)).collect();
+        for (scheme, port) in ports {
+            for addr in
+                addresses::listeners_among(&block.bind, scheme, port, interfaces)?.into_keys()
             {
                 listeners.entry(addr).or_default().push(&block.value);
             }

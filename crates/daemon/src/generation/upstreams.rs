@@ -25,7 +25,7 @@ pub(super) struct KeptCache {
 #[derive(Clone, Debug, PartialEq)]
 struct CacheKey {
     /// Zones of the server block.
-    zones: Vec<Name>,
+    zones: Arc<[Name]>,
     /// The view of the server block, or nothing.
     view: String,
     /// The directive.
@@ -46,7 +46,7 @@ pub(super) async fn resolver(
     if block.forward.is_empty() {
         return Ok(None);
     }
-    let zones: Vec<Name> = block.zones().cloned().collect();
+    let zones: Arc<[Name]> = block.zones().cloned().collect();
     let context = {
         // What it starts in the background belongs to the query runtime.
         let _queries = parts.queries.enter();
@@ -63,7 +63,7 @@ pub(super) async fn resolver(
         let place = Place::of("forward", directive);
         let config = translate::forward(&directive.value, parts.sources.network.neighbors())
             .with_context(|| place.to_string())?;
-        let (zones, surroundings) = (zones.clone(), context.clone());
+        let (zones, surroundings) = (Arc::clone(&zones), context.clone());
         let building = parts
             .queries
             .spawn(async move { forward::Forward::prepare(zones, config, &surroundings).await });

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use portolan_config::{Extent, Ignored, Loaded};
 use portolan_problems::{Kind, Problem};
 
 use crate::load::LoadError;
@@ -13,6 +14,7 @@ pub(super) const CONFIG_CHANGED: Kind = Kind::warning("config_changed");
 pub(super) const RELOAD_PENDING: Kind = Kind::info("reload_pending");
 pub(super) const CONFIG_UNREADABLE: Kind = Kind::info("config_unreadable");
 pub(super) const CONFIG_WARNINGS: Kind = Kind::info("config_warnings");
+pub(super) const DIRECTIVE_IGNORED: Kind = Kind::notice("directive_ignored");
 pub(super) const ADMIN_PORT_UNAVAILABLE: Kind = Kind::warning("admin_port_unavailable");
 pub(super) const VERSION_PORT_TAKEN: Kind = Kind::info("version_port_taken");
 pub(super) const NO_COMMAND_SOCKET: Kind = Kind::info("no_command_socket");
@@ -94,12 +96,25 @@ pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
         ))
 }
 
-pub(super) fn config_warnings(
-    file: &str,
-    warnings: &[portolan_config::Warning],
-) -> Option<Problem> {
-    let first = &warnings.first()?.position;
-    let detail = match warnings.len() {
+/// Says what has no effect, without quoting the file: other hosts can read problems.
+pub(super) fn directive_ignored(ignored: &Ignored) -> Problem {
+    let (name, at) = (ignored.directive, &ignored.position);
+    let title = match ignored.extent {
+        Extent::Whole => format!("The {name} directive at {at} is ignored."),
+        Extent::Part => format!("A part of the {name} directive is ignored at {at}."),
+    };
+    Problem::new(DIRECTIVE_IGNORED, at.to_string(), title)
+        .with_detail("It is written in the configuration, but has no effect.")
+        .with_remedy("Run portolan check to see why. Then fix or remove it, and reload.")
+        .with_plugin(name)
+}
+
+/// Describes the warnings that [`directive_ignored`] does not cover.
+pub(super) fn config_warnings(file: &str, loaded: &Loaded) -> Option<Problem> {
+    let positions = loaded.warnings.iter().map(|warning| &warning.position);
+    let mut others = positions.filter(|at| loaded.ignored.iter().all(|it| it.position != **at));
+    let first = others.next()?;
+    let detail = match others.count() + 1 {
         1 => format!("There is one, at {first}."),
         count => format!("There are {count}; the first is at {first}."),
     };

@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use portolan_expression::parse_range;
 use portolan_proto::Name;
 use portolan_text::words;
 
@@ -141,10 +142,8 @@ pub(super) fn label(text: &str) -> Result<String, String> {
 /// The networks of a list; an address is a network of one.
 pub(super) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
     let networks = words(text).map(|item| {
-        item.parse::<IpNet>()
-            .map(|network| network.trunc())
-            .or_else(|_| item.parse::<IpAddr>().map(IpNet::from))
-            .map_err(|_| format!("{item} (a network such as 192.0.2.0/24, or an address)"))
+        parse_range(item)
+            .ok_or_else(|| format!("{item} (a network such as 192.0.2.0/24, or an address)"))
     });
     not_empty(text, networks.collect::<Result<_, _>>()?)
 }

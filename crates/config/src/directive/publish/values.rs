@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ipnet::IpNet;
+use portolan_expression::parse_range;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
@@ -147,13 +147,9 @@ pub(super) fn network(text: &str) -> Result<PublishNetwork, String> {
     match text {
         "any" => Ok(PublishNetwork::Any),
         "public" => Ok(PublishNetwork::Public),
-        _ => {
-            let network = text.parse::<IpNet>().ok();
-            let network = network.or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
-            network.map(PublishNetwork::Net).ok_or_else(|| {
-                format!("'{text}' is no network: write one as in 192.0.2.0/24, public or any")
-            })
-        }
+        _ => parse_range(text).map(PublishNetwork::Net).ok_or_else(|| {
+            format!("'{text}' is no network: write one as in 192.0.2.0/24, public or any")
+        }),
     }
 }
 

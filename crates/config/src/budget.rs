@@ -1,0 +1,98 @@
+//! Limits on what a configuration expands to.
+//!
+//! Imports, variables, address ranges and inherited zones all make much out of little text. Each
+//! of them is counted before it is done.
+
+use ipnet::IpNet;
+
+use crate::diagnostic::{ConfigError, Sink};
+use crate::position::Position;
+use crate::token::{RawBlock, Token};
+use crate::zone::reverse_zone_count;
+
+const MAX_WORDS: usize = 4_000_000;
+const MAX_BYTES: usize = 128 << 20;
+const MAX_ZONES: usize = 1_000_000;
+
+/// The directives and properties whose ranges are addresses of clients rather than zones.
+const ADDRESS_LISTS: [&str; 8] = [
+    "allow",
+    "allow_from",
+    "block",
+    "drop",
+    "expr",
+    "filter",
+    "prefer",
+    "to",
+];
+
+/// What a configuration has used so far.
+#[derive(Debug, Default)]
+pub(crate) struct Budget {
+    words: usize,
+    bytes: usize,
+    zones: usize,
+}
+
+impl Sink {
+    /// Counts words and their bytes. Returns whether reading may go on.
+    pub(crate) fn count_words(&mut self, words: usize, bytes: usize, at: &Position) -> bool {
+        self.budget.words += words;
+        self.budget.bytes += bytes;
+        let excess = if self.budget.words > MAX_WORDS {
+            format!("{MAX_WORDS} words")
+        } else if self.budget.bytes > MAX_BYTES {
+            format!("{} MiB of words", MAX_BYTES >> 20)
+        } else {
+            return !self.has_stopped();
+        };
+        let message = format!("more than {excess}, with imports and variables: import less");
+        self.stop(ConfigError::parsing(at, message));
+        false
+    }
+
+    /// Counts zones. Returns whether reading may go on.
+    pub(crate) fn count_zones(&mut self, zones: usize, at: &Position) -> bool {
+        self.budget.zones = self.budget.zones.saturating_add(zones);
+        if self.budget.zones > MAX_ZONES {
+            let message = format!(
+                "more than {MAX_ZONES} zones: the zones of a block count again for each address \
+                 of 'bind' and for each directive that names none of its own; split the block"
+            );
+            self.stop(ConfigError::parsing(at, message));
+        }
+        !self.has_stopped()
+    }
+}
+
+/// Counts the zones of all keys, and those that address ranges in directives stand for.
+pub(crate) fn count_written_zones(blocks: &[RawBlock], sink: &mut Sink) {
+    for block in blocks {
+        let binds = block.directives.iter().filter(|it| it.name.text == "bind");
+        let addresses = binds.map(|it| it.arguments.len()).sum::<usize>().max(1);
+        for key in &block.keys {
+            let zones = zones_of_range(key).unwrap_or(1);
+            if !sink.count_zones(zones.saturating_mul(addresses), &key.position) {
+                return;
+            }
+        }
+        for directive in &block.directives {
+            let properties = directive.block.iter().flatten();
+            let properties = properties.filter(|property| {
+                let is_named = |name: &&str| property.name.text.eq_ignore_ascii_case(name);
+                !ADDRESS_LISTS.iter().any(is_named)
+            });
+            let words = properties.flat_map(|property| &property.arguments);
+            for word in directive.arguments.iter().chain(words) {
+                if zones_of_range(word).is_some_and(|it| !sink.count_zones(it, &word.position)) {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn zones_of_range(word: &Token) -> Option<usize> {
+    let zone = crate::zone::ZoneText::split(&word.text).ok()?.zone;
+    zone.parse::<IpNet>().ok().map(reverse_zone_count)
+}

@@ -1,0 +1,27 @@
+//! A large block starts and reloads. Quadratic work would exceed the time that a start is given.
+
+use portolan_testkit::process::Signal;
+
+use super::site::Site;
+
+#[test]
+fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<()> {
+    let corefile = |last: u8| {
+        let zones: Vec<String> = (0..10_000).map(|it| format!("z{it}.example")).collect();
+        let keys = zones.join(":@dns ");
+        let forwards = zones.iter().take(300);
+        let forwards: Vec<String> = forwards
+            .map(|it| format!("forward {it} 127.0.0.1:9"))
+            .collect();
+        format!(
+            "{keys}:@dns {{\nbind 127.0.0.1\nrrl\nhosts /dev/null {{\n192.0.2.{last} a.z7.example\n\
+             fallthrough\n}}\n{}\n}}\n",
+            forwards.join("\n")
+        )
+    };
+    let site = Site::start(&corefile(1))?;
+    site.ports.await_address("a.z7.example", [192, 0, 2, 1])?;
+    site.rewrite(&corefile(2))?;
+    site.process.signal(Signal::SIGHUP)?;
+    site.ports.await_address("a.z7.example", [192, 0, 2, 2])
+}
