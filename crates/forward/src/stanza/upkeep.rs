@@ -45,9 +45,12 @@ impl Unstarted {
     pub async fn start(block: Vec<Self>, previous: &[Arc<Forward>]) -> Vec<Arc<Forward>> {
         let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
         let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
-        let mut by_scope = BTreeMap::<_, Vec<_>>::new();
+        let scopes = stanzas.iter().map(|it| (&it.scope, Vec::new()));
+        let mut by_scope: BTreeMap<_, Vec<&Forward>> = scopes.collect();
         for old in previous {
-            by_scope.entry(&old.scope).or_default().push(&**old);
+            if let Some(same) = by_scope.get_mut(&old.scope) {
+                same.push(old);
+            }
         }
         let mut look_ups = Vec::new();
         for Self {
