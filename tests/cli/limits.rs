@@ -164,6 +164,26 @@ const TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
         "warnings_are_bounded",
     ),
     (
+        "a file of certificates, of a private key or of weights",
+        "crates/text/src/file.rs",
+        "a_file_is_read_up_to_the_limit_and_refused_beyond_it",
+    ),
+    (
+        "a kubeconfig, or a file that it names",
+        "crates/text/src/file.rs",
+        "a_file_is_read_up_to_the_limit_and_refused_beyond_it",
+    ),
+    (
+        "a file of upstreams, such as `resolv.conf`",
+        "crates/text/src/file.rs",
+        "a_file_is_read_up_to_the_limit_and_refused_beyond_it",
+    ),
+    (
+        "the time for a program to close a file that it writes",
+        "tests/dns/hosts.rs",
+        "a_file_that_is_never_closed_is_served_in_the_end",
+    ),
+    (
         "a hosts file",
         "tests/problems/files.rs",
         "a_file_that_is_too_large_is_a_problem_until_it_is_removed",
@@ -272,6 +292,11 @@ const TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
         "waiting queries of one client",
         "crates/server/src/server/tests.rs",
         "a_client_with_too_many_queries_that_wait_is_told_at_once",
+    ),
+    (
+        "UDP sockets to upstreams",
+        "tests/dns/descriptors.rs",
+        "queries_for_silent_upstreams_leave_descriptors_for_others",
     ),
     (
         "queries that wait for a signature",
