@@ -148,6 +148,17 @@ fn read_arguments(
     if first.is_none() {
         hosts.files.push(PathBuf::from(DEFAULT_FILE));
     }
+    for token in &zones {
+        if !scope.path(&token.text).is_file() {
+            continue;
+        }
+        let word = &token.text;
+        let message = format!(
+            "'{word}' is read as a zone, although a file has this name; write './{word}' for the \
+             file, or '{word}.' for the zone"
+        );
+        scope.sink.warn(&token.position, message);
+    }
     let zones: Vec<Token> = zones.into_iter().cloned().collect();
     hosts.zones = scope.zones_or_own(words, &zones)?;
     Ok(())
