@@ -75,6 +75,11 @@ impl Facts {
         let name = &self.name;
         if self.block.is_none() {
             let title = format!("No server block is for {name}.");
+            if let Some(suspect) = self.main_suspect() {
+                let (_, text, remedy) = self.accuse(suspect);
+                let text = format!("{text} {}", self.effect());
+                return Some(Finding::new("no_block", title, text).or(remedy));
+            }
             let remedy = "Add a block for it, or for \".\".";
             return Some(Finding::new("no_block", title, self.effect()).or(remedy));
         }
@@ -181,7 +186,7 @@ impl Facts {
             let text = format!("{text} {effect}");
             Finding::new(cause, title.clone(), text.trim())
         };
-        if let Some(suspect) = self.suspects.first() {
+        if let Some(suspect) = self.main_suspect() {
             let (cause, text, remedy) = self.accuse(suspect);
             return Some(found(cause, text).or(remedy));
         }
@@ -408,38 +413,44 @@ impl Facts {
             Suspicion::LeftOut { cause, why, remedy } => {
                 (cause, format!("{has} it, and {why}."), (*remedy).to_owned())
             }
-            Suspicion::OtherBlock(other) => {
-                let asked = self.block.clone().unwrap_or_default();
-                let quoted = |block: &Told| Told {
-                    name: format!("\"{}\"", block.name),
-                    ..block.clone()
-                };
-                // A dot alone would be read as the end of a sentence.
-                let asked = match &*asked.name {
-                    "." => quoted(&asked),
-                    _ => asked,
-                };
-                let other = quoted(other).phrase();
-                let remedy = match &*suspect.owner.kind {
-                    "container" | "service" => format!("Add docker-cluster to {}.", asked.name),
-                    _ => format!("Add the name to the server block {}.", asked.name),
-                };
-                (
-                    "other_block",
-                    format!(
-                        "{has} it in the server block {other}, and {} is asked.",
-                        asked.phrase()
-                    ),
-                    remedy,
-                )
-            }
+            Suspicion::OtherBlock(other) => self.other_block(&suspect.owner, other),
         }
+    }
+
+    /// Returns the cause, a sentence and a remedy for a name that `owner` has in another block.
+    fn other_block(&self, owner: &Owner, other: &Told) -> (&'static str, String, String) {
+        let (who, other) = (capital(&owner.short()), quoted(other).phrase());
+        let has = format!("{who} has it in the server block {other}");
+        let Some(asked) = &self.block else {
+            let name = &self.name;
+            let remedy = format!("Add the zone of {name} to the server block {other}.");
+            return ("other_block", format!("{has}."), remedy);
+        };
+        // A dot alone would be read as the end of a sentence.
+        let asked = match &*asked.name {
+            "." => quoted(asked),
+            _ => asked.clone(),
+        };
+        let remedy = match &*owner.kind {
+            "container" | "service" => format!("Add docker-cluster to {}.", asked.name),
+            _ => format!("Add the name to the server block {}.", asked.name),
+        };
+        let text = format!("{has}, and {} is asked.", asked.phrase());
+        ("other_block", text, remedy)
+    }
+
+    /// Returns the suspect that can be the cause.
+    fn main_suspect(&self) -> Option<&Suspect> {
+        let first = self.suspects.first();
+        first.filter(|it| self.block.is_some() || matches!(it.why, Suspicion::OtherBlock(_)))
     }
 
     /// What came close to being the cause.
     fn near(&self, cause: &str) -> Vec<Near> {
         let mut near: Vec<Near> = Vec::new();
-        let is_cause = |what: &str, first: bool| first && what == cause;
+        let is_cause = |what: &str, first: bool| {
+            first && self.main_suspect().is_some() && (what == cause || cause == "no_block")
+        };
         for (index, suspect) in self.suspects.iter().enumerate() {
             let (what, text, remedy) = self.accuse(suspect);
             if !is_cause(what, index == 0) {
@@ -538,6 +549,10 @@ impl Facts {
         }));
         sentences.join(" ")
     }
+}
+
+fn quoted(block: &Told) -> Told {
+    told(&format!("\"{}\"", block.name), &block.written)
 }
 
 /// What an owner is.

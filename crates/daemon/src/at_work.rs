@@ -14,6 +14,7 @@ use portolan_problems::{Problem, Reporter};
 use portolan_proto::{Name, Opcode, Rtype};
 use portolan_server::{Block, LocalLayer};
 use portolan_table::LayerId;
+use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use self::rewrites::NameRewrites;
@@ -27,6 +28,7 @@ use crate::zones_at_work::{ZoneAtWork, ZonesAtWork};
 pub(crate) struct AtWork {
     layout: Arc<ArcSwap<Layout>>,
     reporter: Arc<Reporter>,
+    replaced: Arc<Notify>,
 }
 
 /// What is at work.
@@ -54,6 +56,12 @@ pub(crate) struct BlockAtWork {
     problems: Vec<Problem>,
     /// Its first zone.
     pub(crate) zone: Name,
+    /// The zones of all its keys.
+    key_zones: Vec<Name>,
+    /// Whether it publishes names to other servers.
+    pub(crate) publishes: bool,
+    /// Whether it shares the names of containers with a cluster.
+    pub(crate) shares: bool,
     /// Where it is written.
     pub(crate) written: String,
     /// Its directives that queries meet, in order, and where each is written.
@@ -92,6 +100,12 @@ impl AtWork {
             loaded: Some(now()),
             host,
         }));
+        self.replaced.notify_one();
+    }
+
+    /// Returns the signal that wakes one task after each [`replace`](Self::replace).
+    pub(crate) fn replaced(&self) -> Arc<Notify> {
+        Arc::clone(&self.replaced)
     }
 
     /// What is at work.
@@ -204,6 +218,9 @@ impl BlockAtWork {
             rewrites,
             problems: problems::of_block(block, &stages),
             zone: zone.cloned().unwrap_or_else(Name::root),
+            key_zones: block.zones().cloned().collect(),
+            publishes: !block.publish.is_empty(),
+            shares: block.docker_cluster.iter().any(|it| it.cluster.enabled),
             written: first.map_or_else(String::new, |key: &Located<_>| written(&key.position)),
             stages: stages
                 .iter()
@@ -231,6 +248,16 @@ impl BlockAtWork {
     /// Returns the running block of one listener. Those of the others have the same stages.
     pub(crate) fn running(&self) -> Option<&Block> {
         self.at_work.first().map(|block| &**block)
+    }
+
+    /// Returns whether one of the zones of the block contains a name.
+    pub(crate) fn encloses(&self, name: &Name) -> bool {
+        self.key_zones.iter().any(|zone| name.is_within(zone))
+    }
+
+    /// Returns whether some listener sends a query to the block.
+    pub(crate) fn is_routed(&self, qname: &Name, qtype: Rtype) -> bool {
+        self.at_work.iter().any(|it| it.is_routed(qname, qtype))
     }
 
     /// Returns whether some query makes the stages of the block look up a name. If the rules of

@@ -29,6 +29,7 @@ mod sources;
 mod split;
 mod steps;
 mod traffic;
+mod unreachable;
 mod upstreams;
 mod witnesses;
 mod zone_records;
@@ -103,7 +104,7 @@ impl Console {
         parts
             .tasks
             .spawn(traffic.clone().follow(parts.stop.clone()));
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             server: Arc::clone(&parts.server),
             builder: parts.sources.builder.clone(),
             clusters: parts.clusters.clone(),
@@ -118,7 +119,11 @@ impl Console {
             tasks: parts.tasks.clone(),
             stop: parts.stop.clone(),
             started: now(),
-        }))
+        });
+        let check = unreachable::follow(Arc::clone(&shared));
+        let check = parts.stop.clone().run_until_cancelled_owned(check);
+        parts.tasks.spawn(check);
+        Self(shared)
     }
 
     /// The name of this host, as people know it.

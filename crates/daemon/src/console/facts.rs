@@ -392,10 +392,19 @@ impl Gathering<'_> {
     /// That a layer is of another server block.
     fn other_block(&self, layer: LayerId) -> Option<Suspicion> {
         let other = self.layout.blocks.iter().find(|block| block.has(layer))?;
-        Some(Suspicion::OtherBlock(Told {
+        let told = Told {
             name: plain(&other.zone),
             written: Some(other.written.clone()),
-        }))
+        };
+        // A block for a longer zone is the way to exempt a name from a wildcard.
+        let asked = &self.trace.asked;
+        let is_exempt = self.block.is_some()
+            && other.encloses(asked)
+            && !self
+                .rows
+                .iter()
+                .any(|held| other.has(held.row.layer) && held.name == *asked);
+        (!is_exempt).then_some(Suspicion::OtherBlock(told))
     }
 
     /// The owner that a container or service is.

@@ -9,7 +9,7 @@ use super::zones::state_at;
 use crate::at_work::{BlockAtWork, Layout};
 use crate::zones_at_work::ZoneAtWork;
 
-const NOT_ASKED: &str = "not_asked";
+pub(super) const NOT_ASKED: &str = "not_asked";
 pub(super) const EARLIER_STAGE: &str = "earlier_stage";
 
 /// The rows of one name in the record table.

@@ -39,7 +39,8 @@ impl Console {
 }
 
 /// The upstreams of a configuration in its order, and where the directive of each is written.
-/// Those that several directives have are told once, as failing if they fail for any.
+/// Those that several directives have are told once, as failing if they fail for any,
+/// and otherwise as the directive sees them that knows most.
 pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)> {
     let mut all: Vec<(UpstreamState, Option<String>)> = Vec::new();
     for block in &layout.blocks {
@@ -51,7 +52,7 @@ pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)>
                     .find(|(it, _)| it.address == upstream.address)
                 {
                     None => all.push((upstream, block.stanza(number))),
-                    Some(known) if upstream.fails() && !known.0.fails() => {
+                    Some(known) if rank(&upstream) > rank(&known.0) => {
                         *known = (upstream, block.stanza(number))
                     }
                     Some(_) => {}
@@ -60,6 +61,14 @@ pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)>
         }
     }
     all
+}
+
+fn rank(upstream: &UpstreamState) -> (bool, bool, bool) {
+    let (has_answered, has_failed) = (
+        upstream.round_trip.is_some(),
+        upstream.last_failure.is_some(),
+    );
+    (upstream.fails(), has_answered, has_failed)
 }
 
 /// How an upstream answers: how long it takes, or what it does instead.

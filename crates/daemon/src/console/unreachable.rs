@@ -1,0 +1,182 @@
+//! Reports names of containers and pools that no query can get.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_problems::{Kind, Problem, Reporter};
+use portolan_proto::{Name, Rdata};
+use portolan_table::{Explanation, Snapshot, Source, Survey};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::hidden::{EARLIER_STAGE, NOT_ASKED, Rows};
+use super::{Shared, plain};
+use crate::at_work::{BlockAtWork, Layout};
+use crate::builder::Follower;
+
+const UNREACHABLE_NAME: Kind = Kind::notice("unreachable_name");
+
+/// How long the table has to stay unchanged before a check. Server blocks that read the same
+/// engine learn of a container at slightly different times.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// The longest wait for that.
+const MAX_DELAY: Duration = Duration::from_secs(10);
+
+/// The pause after a check, as a multiple of its duration. This limits the CPU time to 1 %.
+const PAUSE_FACTOR: u32 = 100;
+
+const MAX_PAUSE: Duration = Duration::from_mins(1);
+
+/// The most names that are reported.
+const MAX_NAMES: usize = 100;
+
+struct Changes(Arc<Notify>);
+
+impl Follower for Changes {
+    fn follow(&self) {
+        self.0.notify_one();
+    }
+}
+
+/// Checks the names after each change of the table or the configuration. Never returns.
+pub(super) async fn follow(shared: Arc<Shared>) {
+    let (reporter, changed) = (Reporter::new(), shared.at_work.replaced());
+    let follower = Arc::new(Changes(Arc::clone(&changed)));
+    let weak = Arc::<Changes>::downgrade(&follower);
+    shared.builder.add_follower(weak).await;
+    loop {
+        changed.notified().await;
+        let quiet = async { while timeout(QUIET, changed.notified()).await.is_ok() {} };
+        if timeout(MAX_DELAY, quiet).await.is_err() {
+            // The last change may be incomplete, so another check has to follow.
+            changed.notify_one();
+        }
+        let began = Instant::now();
+        reporter.replace(UNREACHABLE_NAME, check(&shared).await.unwrap_or_default());
+        sleep((began.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
+    }
+}
+
+async fn check(shared: &Shared) -> Option<Vec<Problem>> {
+    let layout = Arc::clone(&shared.at_work.load());
+    if !layout.has_docker() && layout.sources.iter().all(|it| it.tellers.pools().is_none()) {
+        return None;
+    }
+    let survey = shared.builder.survey().await?;
+    let snapshot = shared.server.table().load_full();
+    let found = tokio::task::spawn_blocking(move || problems(&survey, &snapshot, &layout));
+    found.await.ok()
+}
+
+fn problems(survey: &Survey, snapshot: &Snapshot, layout: &Layout) -> Vec<Problem> {
+    let sources = survey.sources();
+    let checked: Vec<bool> = sources.map(|it| it.is_some_and(is_checked)).collect();
+    let (mut names, mut alias_targets) = (BTreeMap::new(), BTreeSet::new());
+    survey.for_each(|wire, rows| {
+        let mut is_wanted = false;
+        for (source, rdata) in rows.values() {
+            is_wanted |= checked.get(source) == Some(&true) && !matches!(rdata, Rdata::Ptr(_));
+            if let Rdata::Cname(target) = rdata {
+                alias_targets.insert(target);
+            }
+        }
+        if is_wanted && let Ok(name) = Name::from_wire(wire) {
+            names.insert(name, rows.explain());
+        }
+    });
+    // An alias leads to its target even if no query for the target reaches the block.
+    let names = names
+        .iter()
+        .filter(|(name, _)| !alias_targets.contains(*name));
+    let found = names.filter_map(|(owner, all)| {
+        let rows = Rows {
+            snapshot,
+            owner,
+            all,
+        };
+        problem(rows, layout)
+    });
+    found.take(MAX_NAMES).collect()
+}
+
+fn is_checked(source: &Source) -> bool {
+    matches!(
+        source,
+        Source::Container { .. } | Source::Service { .. } | Source::Pool(_)
+    )
+}
+
+/// Returns the problem of a name, unless it is answered or has another use.
+fn problem(rows: Rows<'_>, layout: &Layout) -> Option<Problem> {
+    let mut found = None;
+    // Rows that their own layer hides, such as targets that are down, are reported elsewhere.
+    let visible = || rows.all.iter().filter(|row| row.hidden.is_none());
+    for row in visible().filter(|row| is_checked(&row.source)) {
+        let is_pool = matches!(row.source, Source::Pool(_));
+        let reason = rows.everywhere(layout, row)?;
+        for block in layout.blocks.iter().filter(|block| block.has(row.layer)) {
+            if block.publishes || block.shares && !is_pool {
+                return None;
+            }
+            found = Some(match reason {
+                // If the query does come to the block, `rewrite` replaces the name on purpose.
+                NOT_ASKED if !block.is_routed(rows.owner, row.rdata.rtype()) => {
+                    not_asked(rows.owner, row, block, layout)
+                }
+                EARLIER_STAGE if is_pool => hidden_pool(rows.owner, block),
+                _ => return None,
+            });
+        }
+    }
+    // Another source may override a container's name on purpose. A pool has no other use.
+    let has_pool = visible().any(|row| matches!(row.source, Source::Pool(_)));
+    found.filter(|_| has_pool || visible().all(|row| rows.everywhere(layout, row).is_some()))
+}
+
+fn not_asked(owner: &Name, row: &Explanation, block: &BlockAtWork, layout: &Layout) -> Problem {
+    let (name, own) = (plain(owner), &block.written);
+    let (plugin, source) = match &row.source {
+        Source::Container { name, .. } => ("docker-cluster", format!("Container {name}")),
+        Source::Service { name, .. } => ("docker-cluster", format!("Service {name}")),
+        _ => ("pool", "A pool".to_owned()),
+    };
+    let mut blocks = layout.blocks.iter();
+    let (cause, remedy) = match blocks.find(|it| it.is_routed(owner, row.rdata.rtype())) {
+        Some(BlockAtWork { written, .. }) => (
+            format!("the block at {written} gets the queries for it"),
+            format!(
+                "Serve the name from the server block at {written}, for example with {plugin}, \
+                 or change the name."
+            ),
+        ),
+        None => (
+            "no block has a zone that contains it".to_owned(),
+            format!("Add the zone of {name} to the server block at {own}, or change the name."),
+        ),
+    };
+    let title = format!("No query reaches the name {name}.");
+    Problem::new(UNREACHABLE_NAME, &name, title)
+        .with_detail(format!(
+            "{source} has the name in the server block at {own}, but {cause}."
+        ))
+        .with_remedy(remedy)
+        .with_plugin(plugin)
+        .with_zone(owner)
+}
+
+fn hidden_pool(owner: &Name, block: &BlockAtWork) -> Problem {
+    let (name, written) = (plain(owner), &block.written);
+    let title = format!("No query for {name} reaches its pool.");
+    Problem::new(UNREACHABLE_NAME, &name, title)
+        .with_detail(format!(
+            "An earlier directive of the server block at {written}, such as hosts, answers first."
+        ))
+        .with_remedy(
+            "Remove the other record, or remove the name from the pool. \
+             portolan explain shows where the answer comes from.",
+        )
+        .with_plugin("pool")
+        .with_zone(owner)
+}
