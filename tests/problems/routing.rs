@@ -1,10 +1,13 @@
-//! Directives and server blocks that no query reaches.
+//! Directives, server blocks and names that no query reaches.
 
-use anyhow::ensure;
-use portolan_testkit::process::Signal;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{Signal, wait_for};
 
+use super::docker::{add_uplink, isolated_host};
 use super::{await_cleared, await_raised};
 use crate::cli::site::Site;
+use crate::console::house::Engine;
+use crate::console::lists::told;
 use crate::dns::upstream::Upstream;
 
 const HEAD: &str = ".:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n";
@@ -62,4 +65,154 @@ fn a_view_behind_a_block_without_one_is_a_problem() -> anyhow::Result<()> {
     site.rewrite(&format!("{view}{open}"))?;
     site.process.signal(Signal::SIGHUP)?;
     await_cleared(&site, "unreachable_block")
+}
+
+/// Returns a server block that reads an engine, with further lines.
+fn docker_block(zones: &str, engine: &Engine, lines: &str) -> String {
+    format!(
+        "{zones} {{\nbind 127.0.0.1\ndocker-cluster {{\ndocker_socket {}\n\
+         host_ip 192.0.2.10\nfallthrough\n}}\n{lines}\n}}\n",
+        engine.host()
+    )
+}
+
+fn subjects(site: &Site, code: &str) -> anyhow::Result<Vec<String>> {
+    let status = told(site, "status")?;
+    let problems = status["problems"].as_array().into_iter().flatten();
+    let problems = problems.filter(|it| it["code"] == code);
+    Ok(problems
+        .filter_map(|it| it["subject"].as_str())
+        .map(str::to_owned)
+        .collect())
+}
+
+fn explain(site: &Site, name: &str) -> anyhow::Result<serde_json::Value> {
+    told(site, &format!("explain?name={name}"))
+}
+
+#[test]
+fn a_label_outside_its_block_is_a_problem_until_the_zone_is_added() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    engine.run("web", "app.lab.net");
+    let corefile = |zones| docker_block(zones, &engine, "health 127.0.0.1:@health");
+    let site = Site::start(&corefile("lab.org:@dns"))?;
+    await_raised(
+        &site,
+        "unreachable_name",
+        "Add the zone of app.lab.net to the server block at Corefile:1",
+    )?;
+    let explained = explain(&site, "app.lab.net")?;
+    let remedy = "Add the zone of app.lab.net to the server block \"lab.org\" (Corefile:1).";
+    ensure!(
+        explained["cause"] == "no_block" && explained["remedy"] == remedy,
+        "{explained:#}"
+    );
+    ensure!(!explained.to_string().contains("is asked"), "{explained:#}");
+
+    site.rewrite(&format!(
+        "{}.:@dns {{\nbind 127.0.0.1\nwhoami\n}}\n",
+        corefile("lab.org:@dns")
+    ))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_raised(&site, "unreachable_name", "the block at Corefile:10 gets")?;
+
+    site.rewrite(&corefile("lab.org:@dns lab.net:@dns"))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "unreachable_name")?;
+    site.ports.await_address("app.lab.net", [192, 0, 2, 10])?;
+    Ok(())
+}
+
+#[test]
+fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<()> {
+    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+    engine.run(
+        "web",
+        "app.lab.org,app.lab.net,nas.lab.org,old.lab.org,*.lab.org",
+    );
+    let forward = format!("forward . {}", upstream.addr());
+    let corefile = |line: &str| {
+        let lines = format!(
+            "health 127.0.0.1:@health\nrewrite name old.lab.org app.lab.org\n\
+             hosts /dev/null {{\n192.0.2.99 nas.lab.org {line}\nfallthrough\n}}\n\
+             pool pool.lab.org {{\ntarget 192.0.2.20\n}}\n{forward}"
+        );
+        format!(
+            "{}{}www.lab.org:@dns {{\nbind 127.0.0.1\n{forward}\n}}\n",
+            docker_block("lab.org:@dns", &engine, &lines),
+            docker_block("lab.net:@dns", &engine, ""),
+        )
+    };
+    let site = Site::start(&corefile("pool.lab.org"))?;
+    site.ports.await_address("app.lab.net", [192, 0, 2, 10])?;
+    site.ports.await_address("app.lab.org", [192, 0, 2, 10])?;
+    await_raised(&site, "unreachable_name", "reaches its pool")?;
+    let found = subjects(&site, "unreachable_name")?;
+    ensure!(found == ["pool.lab.org"], "{found:?}");
+
+    let explained = explain(&site, "www.lab.org")?;
+    ensure!(explained["cause"] == "forwarded", "{explained:#}");
+    ensure!(
+        !explained.to_string().contains("Add docker-cluster"),
+        "{explained:#}"
+    );
+
+    // Only the second of two blocks with the same upstream has used it.
+    site.ports.await_address("www.lab.org", [192, 0, 2, 1])?;
+    let status = || told(&site, "status").ok();
+    wait_for(|| status().filter(|it| it.to_string().contains("The upstream answers.")))
+        .with_context(|| format!("{:?}", status()))?;
+
+    site.rewrite(&corefile(""))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "unreachable_name")?;
+    site.ports.await_address("pool.lab.org", [192, 0, 2, 20])?;
+    Ok(())
+}
+
+#[test]
+fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<()> {
+    let Some(host) = isolated_host()? else {
+        return Ok(());
+    };
+    let change = |verb, address| host.run(&["ip", "addr", verb, address, "dev", "eth0"], "");
+    add_uplink(&host, "eth0", "192.168.1.10")?;
+    change("add", "192.168.2.10/24")?;
+    let engine = Engine::start()?;
+    host.enter(|| {
+        // The second address floats, and the third has never been on this host.
+        let site = Site::start(&format!(
+            ".:@dns {{\nbind 127.0.0.1 192.168.2.10\nhealth 127.0.0.1:@health\n\
+             docker-cluster {{\ndocker_socket {}\n\
+             host_ip 192.168.1.10 192.168.2.10 192.0.2.10\n}}\n}}\n",
+            engine.host()
+        ))?;
+        change("del", "192.168.2.10/24")?;
+        change("del", "192.168.1.10/24")?;
+        await_raised(&site, "lost_host_address", "192.168.1.10")?;
+        let found = subjects(&site, "lost_host_address")?;
+        ensure!(found == ["192.168.1.10"], "{found:?}");
+        change("add", "192.168.1.10/24")?;
+        await_cleared(&site, "lost_host_address")
+    })
+}
+
+#[test]
+fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> {
+    let corefile = |second: &str| format!("{HEAD}hosts lan.hosts {second}\n}}\n");
+    let site = Site::start_with(&corefile("iot.hosts"), |launch, _| {
+        let launch = launch.file("lan.hosts", "192.0.2.20 nas.lan\n");
+        launch.file("iot.hosts", "192.0.2.21 tv.lan\n")
+    })?;
+    await_raised(&site, "config_warnings", "")?;
+    let output = site.output();
+    let mut lines = output.lines();
+    ensure!(
+        lines.any(|it| it.contains("Corefile:4") && it.contains("'./iot.hosts'")),
+        "{output}"
+    );
+    site.rewrite(&corefile("./iot.hosts"))?;
+    site.process.signal(Signal::SIGHUP)?;
+    site.ports.await_address("tv.lan", [192, 0, 2, 21])?;
+    await_cleared(&site, "config_warnings")
 }

@@ -4,10 +4,14 @@
 //! It is looked at every second. That takes some 100 µs, needs no notification
 //! that may be lost, and sees the same in every kind of container.
 
+mod lost;
+
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use portolan_config::{BindTarget, Config};
 use portolan_docker::HostIps;
 use portolan_forward::{Neighbors, OwnAddress};
 use portolan_server::HostNetworks;
@@ -16,6 +20,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::lost::LostAddresses;
 use crate::addresses;
 
 /// The network of this host, as it changes. Clones are the same.
@@ -27,6 +32,10 @@ pub(crate) struct Network {
     neighbors: Neighbors,
     /// All networks that it is in.
     networks: HostNetworks,
+    /// The addresses that it has had and lost, without those in `bound`.
+    lost: watch::Receiver<BTreeSet<IpAddr>>,
+    /// The addresses that `bind` names. They may move between hosts, as with keepalived.
+    bound: watch::Sender<BTreeSet<IpAddr>>,
 }
 
 /// How often the host is looked at.
@@ -40,12 +49,17 @@ impl Network {
         let (neighbors, networks) = (Neighbors::default(), HostNetworks::default());
         let mut host_ips = HostIps::default();
         host_ips.look(now());
-        update(&neighbors, &networks);
+        let mut history = LostAddresses::default();
+        history.update(update(&neighbors, &networks).unwrap_or_default(), now());
+        let (lost_sender, lost) = watch::channel(BTreeSet::new());
+        let (bound, bound_receiver) = watch::channel(BTreeSet::new());
         let (sender, addresses) = watch::channel(host_ips.addresses());
         let network = Self {
             addresses,
             neighbors: neighbors.clone(),
             networks: networks.clone(),
+            lost,
+            bound,
         };
         tasks.spawn(stop.run_until_cancelled_owned(async move {
             let mut ticks = tokio::time::interval(EVERY);
@@ -55,7 +69,12 @@ impl Network {
                 if host_ips.look(now()) {
                     sender.send_replace(host_ips.addresses());
                 }
-                update(&neighbors, &networks);
+                if let Some(present) = update(&neighbors, &networks) {
+                    let lost = &history.update(present, now()) - &*bound_receiver.borrow();
+                    if lost != *lost_sender.borrow() {
+                        lost_sender.send_replace(lost);
+                    }
+                }
             }
         }));
         network
@@ -65,6 +84,22 @@ impl Network {
     /// none.
     pub(crate) fn addresses(&self) -> watch::Receiver<Vec<IpAddr>> {
         self.addresses.clone()
+    }
+
+    /// Returns the addresses that this host has had and lost, except those that `bind` names.
+    pub(crate) fn lost(&self) -> watch::Receiver<BTreeSet<IpAddr>> {
+        self.lost.clone()
+    }
+
+    /// Records the addresses that `bind` names in the configuration in effect.
+    pub(crate) fn set_bound(&self, config: &Config) {
+        let binds = config.blocks.iter().flat_map(|block| &block.bind);
+        let targets = binds.flat_map(|bind| &bind.value.addresses);
+        let bound = targets.filter_map(|target| match target {
+            BindTarget::Address { address, .. } => Some(*address),
+            BindTarget::Interface(_) => None,
+        });
+        self.bound.send_replace(bound.collect());
     }
 
     /// Who is in one network with this host.
@@ -78,14 +113,14 @@ impl Network {
     }
 }
 
-/// Brings the networks of this host up to date.
-fn update(neighbors: &Neighbors, networks: &HostNetworks) {
+/// Brings the networks of this host up to date, and returns its addresses.
+fn update(neighbors: &Neighbors, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
     // Where the system does not tell, they stay as they are.
-    if let Ok(interfaces) = addresses::interfaces() {
-        neighbors.set(&interfaces);
-        let network = |own: &OwnAddress| IpNet::new(own.address, own.prefix).ok();
-        networks.set(interfaces.iter().filter_map(network).collect());
-    }
+    let interfaces = addresses::interfaces().ok()?;
+    neighbors.set(&interfaces);
+    let network = |own: &OwnAddress| IpNet::new(own.address, own.prefix).ok();
+    networks.set(interfaces.iter().filter_map(network).collect());
+    Some(interfaces.iter().map(|own| own.address).collect())
 }
 
 /// The time.

@@ -291,6 +291,7 @@ impl Supervisor {
         self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
         self.reload = config.reload.as_ref().map(|reload| reload.value);
         self.bindings.follow(config);
+        self.parts.sources.network.set_bound(config);
         Ok(zones
             .into_iter()
             .map(|(zone, listener)| {

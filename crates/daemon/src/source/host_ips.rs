@@ -9,7 +9,7 @@ use portolan_config as config;
 use portolan_problems::{Kind, Problem, Reporter};
 use tokio::sync::watch;
 
-use self::problems::{NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
+use self::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
 use super::context::Context;
 
 /// Who asks for the addresses.
@@ -100,6 +100,7 @@ impl Asker {
         report: AddressReport,
         context: &Context<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
+        self.report_lost(&host.addresses, report.users.clone(), context);
         let mut own = self.follow_own(host, report, context);
         if host.public.is_empty() {
             return own;
@@ -123,6 +124,37 @@ impl Asker {
             .tasks
             .spawn(context.stop.clone().run_until_cancelled_owned(follow));
         addresses
+    }
+
+    /// Reports the configured addresses that the host has had and lost, while names use them.
+    fn report_lost(
+        self,
+        configured: &[IpAddr],
+        mut users: watch::Receiver<usize>,
+        context: &Context<'_>,
+    ) {
+        if configured.is_empty() {
+            return;
+        }
+        let configured: BTreeSet<IpAddr> = configured.iter().copied().collect();
+        let mut lost = context.parts.network.lost();
+        let follow = async move {
+            let reporter = Reporter::new();
+            loop {
+                let is_used = *users.borrow_and_update() > 0;
+                let addresses = &configured & &*lost.borrow_and_update();
+                let addresses = addresses.into_iter().filter(|_| is_used);
+                let found = addresses.map(|it| problems::lost_address(self.plugin, it));
+                reporter.replace(LOST_HOST_ADDRESS, found);
+                tokio::select! {
+                    Ok(()) = lost.changed() => {}
+                    Ok(()) = users.changed() => {}
+                    else => return,
+                }
+            }
+        };
+        let follow = context.stop.clone().run_until_cancelled_owned(follow);
+        context.parts.tasks.spawn(follow);
     }
 
     /// The same without the public address.

@@ -1,9 +1,10 @@
-//! The problems of a host address that was detected instead of configured.
+//! The problems of the host address that names point to.
 
 use std::net::IpAddr;
 
 use portolan_problems::{Kind, Problem};
 
+pub(super) const LOST_HOST_ADDRESS: Kind = Kind::warning("lost_host_address");
 pub(super) const NO_HOST_ADDRESS: Kind = Kind::critical("no_host_address");
 pub(in crate::source) const WRONG_HOST_ADDRESS: Kind = Kind::critical("wrong_host_address");
 
@@ -15,6 +16,17 @@ pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
             "No default route has a source address that other hosts can reach, so {effect}."
         ))
         .with_remedy("Set HOSTIP or host_ip to the address of this host, or bring the network up.")
+        .with_plugin(plugin)
+}
+
+pub(super) fn lost_address(plugin: &'static str, address: IpAddr) -> Problem {
+    let title = format!("Names point to {address}, which this host no longer has.");
+    Problem::new(LOST_HOST_ADDRESS, address.to_string(), title)
+        .with_detail("The address is set by HOSTIP or host_ip, and has left its interface.")
+        .with_remedy(
+            "Restore the address, or change HOSTIP or host_ip; without them, names follow the \
+             host. If the address moves between hosts on purpose, name it in bind.",
+        )
         .with_plugin(plugin)
 }
 

@@ -1,0 +1,34 @@
+//! Remembers the addresses that this host has had and no longer has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+/// How long an address has to be missing. A restart of an interface takes less.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// The most missing addresses that are remembered. Beyond that, the oldest is forgotten.
+const MAX_MISSING: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct LostAddresses {
+    present: BTreeSet<IpAddr>,
+    missing_since: BTreeMap<IpAddr, Instant>,
+}
+
+impl LostAddresses {
+    /// Takes the addresses that the host has now, and returns those that it has lost.
+    pub(super) fn update(&mut self, present: BTreeSet<IpAddr>, now: Instant) -> BTreeSet<IpAddr> {
+        let missing = &mut self.missing_since;
+        missing.retain(|address, _| !present.contains(address));
+        missing.extend(self.present.difference(&present).map(|it| (*it, now)));
+        while missing.len() > MAX_MISSING
+            && let Some((&oldest, _)) = missing.iter().min_by_key(|(_, since)| **since)
+        {
+            missing.remove(&oldest);
+        }
+        self.present = present;
+        let lost = missing.iter().filter(|(_, since)| **since + GRACE <= now);
+        lost.map(|(address, _)| *address).collect()
+    }
+}
