@@ -5,15 +5,16 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::Client;
-use portolan_testkit::process::{Signal, free_port, wait_for};
+use portolan_testkit::process::{Launch, Signal, free_port, pause, wait_for};
 use portolan_testkit::tls::{Authority, Identity, TlsFront, Validity};
-use portolan_testkit::upstream::{Action, Received, Reply};
+use portolan_testkit::upstream::{Action, FakeUpstream, Received, Reply};
 use tokio::runtime::Runtime;
 
 use super::{await_cleared, await_raised};
@@ -172,7 +173,7 @@ fn the_other_upstreams_of_the_block_look_up_a_name() -> anyhow::Result<()> {
     let (named, other) = (Upstream::answering(60)?, Upstream::start(loopback)?);
     let port = named.addr().port();
     let site = start(&format!(
-        "forward corp.example dns.invalid:{port}\nforward . {}",
+        "forward corp.example dns.test:{port}\nforward . {}",
         other.addr()
     ))?;
     site.ports.await_address("www.corp.example", ANSWER)
@@ -207,6 +208,69 @@ fn a_loop_is_a_problem_until_the_upstream_is_replaced() -> anyhow::Result<()> {
     site.rewrite(&corefile("whoami"))?;
     reload(&site)?;
     await_cleared(&site, "loop")
+}
+
+#[test]
+fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Result<()> {
+    if !needs(&["dnsmasq"]) {
+        return Ok(());
+    }
+    let router = unused_address();
+    let site = start(&format!("forward . {router}"))?;
+    // dnsmasq repeats a query after SERVFAIL, so each marker comes back twice.
+    let dnsmasq = Launch::new("/usr/sbin/dnsmasq")
+        .args([
+            "-k",
+            "--conf-file=/dev/null",
+            "--no-resolv",
+            "--no-hosts",
+            "--log-queries",
+            "--log-facility=-",
+            "--pid-file",
+            "--user=root",
+            "--bind-interfaces",
+            "--listen-address=127.0.0.1",
+            &format!("--port={}", router.port()),
+            &format!("--server=/lan/127.0.0.1#{}", site.ports.dns),
+            "--address=/org/192.0.2.1",
+        ])
+        .start()?;
+    let is_serving = || Client::udp(router).query("a.org", RecordType::A).ok();
+    wait_for(is_serving).context("dnsmasq does not serve")?;
+    site.ports.await_address("before.org", ANSWER)?;
+    site.ports.address("x.lan")?;
+    await_raised(&site, "loop", "sends queries back")?;
+    let looping = || dnsmasq.lines().concat().matches(".lan from").count();
+    let has_ended = || {
+        let before = looping();
+        pause(Duration::from_secs(2));
+        (looping() == before).then_some(before)
+    };
+    let count = wait_for(has_ended).context("queries keep circling")?;
+    ensure!((1..20).contains(&count), "{:#?}", dnsmasq.lines());
+    ensure_down(&site, 0)?;
+    site.ports.await_address("after.org", ANSWER)
+}
+
+#[test]
+fn an_upstream_without_tcp_is_a_problem_until_a_connection_succeeds() -> anyhow::Result<()> {
+    let runtime = Runtime::new()?;
+    let upstream = runtime.block_on(FakeUpstream::start_udp_only(answer))?;
+    let address = upstream.addr();
+    let site = start(&format!("forward . {address}"))?;
+    let over_tcp = || Client::tcp(site.ports.server()).query("big.example.org", RecordType::A);
+    let is_reported = || {
+        over_tcp().ok()?;
+        site.ports.address("www.example.org").ok()?;
+        (site.count("upstream_tcp_fails") > 0).then_some(())
+    };
+    wait_for(is_reported).context("failed connections are not reported")?;
+    await_raised(&site, "upstream_tcp_fails", "Allow TCP")?;
+
+    runtime.block_on(upstream.stop());
+    let _with_tcp = Upstream::start_at(address, answer)?;
+    ensure_rcode(&over_tcp()?, ResponseCode::NoError)?;
+    await_cleared(&site, "upstream_tcp_fails")
 }
 
 #[test]
@@ -258,11 +322,18 @@ fn refused_clients_are_a_warning_only_while_no_other_is_served() -> anyhow::Resu
         )
     };
     let site = start(&forward("::1/128"))?;
-    let response = site
-        .ports
-        .client()
-        .query("www.example.org", RecordType::A)?;
-    ensure_rcode(&response, ResponseCode::Refused)?;
+    let refuse = || {
+        let response = site
+            .ports
+            .client()
+            .query("www.example.org", RecordType::A)?;
+        ensure_rcode(&response, ResponseCode::Refused)
+    };
+    refuse()?;
+    await_raised(&site, "client_refused", "127.0.0.1")?;
+    ensure!(told(&site, "status")?["state"] == "healthy");
+    refuse()?;
+    refuse()?;
     await_raised(&site, "all_clients_refused", "allow_from 127.0.0.1/32")?;
 
     let allowed = Client::udp(format!("[::1]:{}", site.ports.dns).parse()?);

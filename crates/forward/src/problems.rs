@@ -12,6 +12,7 @@ use crate::upstream::error::Cause;
 
 pub(crate) const NO_UPSTREAM: Kind = Kind::critical("no_upstream");
 pub(crate) const UPSTREAM_FAILS: Kind = Kind::warning("upstream_fails");
+pub(crate) const UPSTREAM_TCP_FAILS: Kind = Kind::warning("upstream_tcp_fails");
 pub(crate) const UPSTREAM_UNRESOLVED: Kind = Kind::warning("upstream_unresolved");
 pub(crate) const BAD_UPSTREAM_FILE: Kind = Kind::warning("bad_upstream_file");
 pub(crate) const BAD_UPSTREAM_LINES: Kind = Kind::notice("bad_upstream_lines");
@@ -137,6 +138,19 @@ pub(crate) fn upstream_fails(outage: &Outage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
+/// An upstream responds over UDP, but TCP connections to it fail.
+pub(crate) fn upstream_tcp_fails(address: &str, cause: &Cause) -> Problem {
+    let title = format!("Cannot connect to {} over TCP.", short(address));
+    new(UPSTREAM_TCP_FAILS, address, title)
+        .with_detail(format!(
+            "It responds over UDP, but cannot deliver large answers or serve clients that use TCP: {cause}."
+        ))
+        .with_remedy(format!(
+            "Allow TCP to {address} in the firewalls on the way, and check that the server there \
+             listens on TCP. Otherwise use another upstream."
+        ))
+}
+
 /// The host name of an upstream has no address yet.
 pub(crate) fn upstream_unresolved(outage: &Outage) -> Problem {
     let title = format!("The upstream {} does not resolve.", short(&outage.upstream));
@@ -222,7 +236,7 @@ pub(crate) fn clients_refused(
         false => (
             CLIENT_REFUSED,
             "A client was refused.",
-            "Other clients are served.",
+            "Allowed clients are not affected.",
         ),
     };
     let subject = zones.first().map(Name::to_string).unwrap_or_default();

@@ -145,7 +145,7 @@ impl Resolver {
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR) {
             return Err(Failure::transfer());
         }
-        if self.fetcher.loops.has_returned(&question.qname) {
+        if self.fetcher.loops.intercepts(question, clock().into()) {
             return Err(Failure::looped());
         }
         if let Some(answer) = self.fetcher.special(question) {
@@ -187,7 +187,7 @@ impl Resolver {
     ) -> Option<LaneQuery> {
         let fetcher = &self.fetcher;
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR)
-            || fetcher.loops.has_returned(&question.qname)
+            || fetcher.loops.intercepts(question, now)
             || fetcher.has_stale(question)
         {
             return None;

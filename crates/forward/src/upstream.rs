@@ -36,6 +36,7 @@ use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
 use crate::upstream::error::Step;
 use crate::upstream::evidence::SharedEvidence;
+use crate::upstream::exchange::UDP_PAYLOAD;
 use crate::upstream::exchange::is_of_use;
 use crate::upstream::health::Health;
 use crate::upstream::health::SharedHealth;
@@ -67,7 +68,7 @@ pub(crate) struct Upstream {
     refusal: Notify,
     /// How many datagrams it has refused.
     refusals: AtomicU64,
-    /// What its answers have shown, beyond being alive.
+    /// The failures that health checks do not detect, such as error responses and loops.
     pub(crate) evidence: SharedEvidence,
     /// What went wrong last.
     last_failure: LastFailure,
@@ -148,6 +149,10 @@ impl Upstream {
                 if !is_of_use(message.rcode()) {
                     record(&Cause::Unwell(message.rcode()));
                 }
+                // With `prefer_udp`, a large response has come over TCP.
+                if transport == Transport::Tcp || message.wire().len() > usize::from(UDP_PAYLOAD) {
+                    self.evidence.tcp_answered();
+                }
                 self.transports.metrics().answered(message.rcode(), taken);
                 self.heard(message, transport, taken);
             }
@@ -165,6 +170,13 @@ impl Upstream {
                 tracing::debug!(plugin = "forward", to = %self.label, %error, "exchange failed");
                 self.last_failure.note(error);
                 if transport == self.transports.transport(question) {
+                    if error.network == "tcp"
+                        && error.step == Step::Dial
+                        && self.is_probed_over_udp()
+                    {
+                        self.evidence
+                            .with(|it| it.tcp_failed(&error.cause, Instant::now()));
+                    }
                     record(&error.cause);
                     self.failed();
                     self.tell_refusal(error);
@@ -172,6 +184,11 @@ impl Upstream {
             }
         }
         result
+    }
+
+    fn is_probed_over_udp(&self) -> bool {
+        self.settings.max_fails > 0
+            && self.transports.transport(&self.settings.probe) == Transport::Udp
     }
 
     /// Notes an answer and how long it has taken.
@@ -195,8 +212,8 @@ impl Upstream {
         self.heard(message, Transport::Udp, taken);
     }
 
-    /// Sends a question of the server's own, and waits for the response until `deadline`. That does
-    /// not count for health.
+    /// Sends an internal query, such as a control query, and waits for the response until
+    /// `deadline`. The result does not affect the upstream's health.
     pub(crate) async fn query(
         &self,
         question: &Question,

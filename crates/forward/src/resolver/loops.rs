@@ -13,16 +13,20 @@
 //!
 //! Each resolver knows its own markers alone: a block that forwards to another
 //! block of the same server is no loop.
+//!
+//! Upstreams repeat queries that fail, as dnsmasq does after SERVFAIL. Such a repetition must not
+//! enter the loop again. A marker is therefore recognized by its label, even after the check has
+//! ended, and a question that has looped fails at once for [`HOLD`].
 
 use std::collections::HashMap;
-use std::fmt::Write as _;
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -31,6 +35,7 @@ use futures_util::stream::FuturesUnordered;
 use portolan_proto::MAX_NAME;
 use portolan_proto::Name;
 use portolan_proto::Qname;
+use portolan_proto::Rtype;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio::time::timeout_at;
@@ -54,6 +59,15 @@ const RETURN: Duration = Duration::from_millis(2500);
 /// How long the other upstreams are waited for once a marker has come back.
 const OTHERS: Duration = Duration::from_millis(1000);
 
+/// How long a question that has looped is not forwarded. This outlasts the attempts in flight.
+const HOLD: Duration = Duration::from_secs(5);
+
+/// The most questions that are held. Beyond it, a question is checked again each time.
+const MAX_HELD: usize = 1024;
+
+/// The length of a marker's label: a random number and its keyed hash, both in hexadecimal.
+const LABEL_LENGTH: usize = 32;
+
 /// The markers that are out. Cloning shares them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Loops {
@@ -64,8 +78,12 @@ pub(crate) struct Loops {
 /// What clones share.
 #[derive(Debug, Default)]
 struct Inner {
-    /// How many markers there are: mostly none, and then nobody takes the lock.
-    count: AtomicUsize,
+    /// The key of the hash in the labels of markers.
+    key: RandomState,
+    /// Whether `held` has entries. As a rule it has none, and then its lock is not taken.
+    is_holding: AtomicBool,
+    /// The questions that have looped, and when each may be forwarded again.
+    held: Mutex<Held>,
     /// The markers.
     sent: Mutex<Sent>,
 }
@@ -82,7 +100,9 @@ pub struct Asker {
 /// Who waits for a marker, by its name in wire form.
 type Sent = HashMap<Box<[u8]>, Arc<Notify>>;
 
-/// A name that comes back if there is a loop. Dropped, it is forgotten.
+type Held = HashMap<(Box<[u8]>, Rtype), Instant>;
+
+/// A name that comes back if there is a loop.
 struct Marker {
     /// All markers that are out.
     loops: Loops,
@@ -97,10 +117,9 @@ struct Marker {
 impl Loops {
     /// Makes a marker just below a name, or beside it where that would be too
     /// long.
-    fn mark(&self, qname: &Qname, chance: u128) -> Option<Marker> {
-        let name = below(qname.as_wire(), chance)?;
+    fn mark(&self, qname: &Qname, nonce: u64) -> Option<Marker> {
+        let name = below(qname.as_wire(), &self.label(nonce))?;
         let returned = Arc::new(Notify::new());
-        self.inner.count.fetch_add(1, Ordering::Release);
         self.lock()
             .insert(name.as_wire().into(), Arc::clone(&returned));
         Some(Marker {
@@ -142,20 +161,73 @@ impl Loops {
                 None => {}
             }
         }
+        if found {
+            self.hold(question, Instant::now());
+        }
         found
     }
 
-    /// Whether a question is for a marker, which has come back then.
-    pub(crate) fn has_returned(&self, qname: &Qname) -> bool {
-        if self.inner.count.load(Ordering::Acquire) == 0 {
-            return false;
+    /// Returns whether a question must not be forwarded, because it is for a marker or has just
+    /// looped. The check that waits for the marker is notified.
+    pub(crate) fn intercepts(&self, question: &Question, now: Instant) -> bool {
+        if !self.is_marker(&question.qname) {
+            return self.is_held(question, now);
         }
-        let sent = self.lock();
-        let marker = sent.get(qname.as_wire());
-        if let Some(returned) = marker {
+        if let Some(returned) = self.lock().get(question.qname.as_wire()) {
             returned.notify_one();
         }
-        marker.is_some()
+        true
+    }
+
+    fn label(&self, nonce: u64) -> String {
+        format!("{nonce:016x}{:016x}", self.inner.key.hash_one(nonce))
+    }
+
+    fn is_marker(&self, qname: &Qname) -> bool {
+        let label = match qname.as_wire().split_first() {
+            Some((&length, rest)) if usize::from(length) == LABEL_LENGTH => {
+                rest.get(..LABEL_LENGTH)
+            }
+            _ => None,
+        };
+        let nonce = label.and_then(|label| {
+            let digits = std::str::from_utf8(label.get(..LABEL_LENGTH / 2)?).ok()?;
+            u64::from_str_radix(digits, 16).ok()
+        });
+        nonce.is_some_and(|nonce| label == Some(self.label(nonce).as_bytes()))
+    }
+
+    fn hold(&self, question: &Question, now: Instant) {
+        self.with_held(|held| {
+            held.retain(|_, until| now < *until);
+            if held.len() < MAX_HELD {
+                held.insert(held_key(question), now + HOLD);
+            }
+        });
+    }
+
+    fn is_held(&self, question: &Question, now: Instant) -> bool {
+        self.inner.is_holding.load(Ordering::Acquire)
+            && self.with_held(|held| {
+                if held.values().all(|until| now >= *until) {
+                    held.clear();
+                }
+                held.get(&held_key(question))
+                    .is_some_and(|until| now < *until)
+            })
+    }
+
+    fn with_held<R>(&self, change: impl FnOnce(&mut Held) -> R) -> R {
+        let mut held = self
+            .inner
+            .held
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let result = change(&mut held);
+        self.inner
+            .is_holding
+            .store(!held.is_empty(), Ordering::Release);
+        result
     }
 
     /// The names.
@@ -183,15 +255,16 @@ impl Asker {
 impl Drop for Marker {
     fn drop(&mut self) {
         self.loops.lock().remove(self.name.as_wire());
-        self.loops.inner.count.fetch_sub(1, Ordering::Release);
     }
 }
 
-/// A label that nobody can guess, before as much of a name as there is room
-/// for.
-fn below(mut wire: &[u8], chance: u128) -> Option<Name> {
-    let mut label = String::new();
-    write!(label, "{chance:032x}").ok()?;
+/// The type is part of the key, because an upstream may send only some types of a name back.
+fn held_key(question: &Question) -> (Box<[u8]>, Rtype) {
+    (question.qname.as_wire().into(), question.qtype)
+}
+
+/// Returns the label, followed by as much of a name as there is room for.
+fn below(mut wire: &[u8], label: &str) -> Option<Name> {
     while wire.len() + label.len() + 1 > MAX_NAME {
         let (length, rest) = wire.split_first()?;
         wire = rest.get(usize::from(*length)..)?;
@@ -204,27 +277,39 @@ fn below(mut wire: &[u8], chance: u128) -> Option<Name> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_proto::Class;
+
     use super::*;
 
     #[test]
-    fn a_name_is_known_for_as_long_as_its_marker_lives() {
-        let loops = Loops::default();
+    fn a_marker_is_recognized_after_its_check_and_only_by_its_resolver() {
+        let (loops, now) = (Loops::default(), Instant::now());
         let marker = loops.mark(&qname("app.example.org"), 7).unwrap();
-        assert_eq!(
-            marker.name.to_string(),
-            "00000000000000000000000000000007.app.example.org."
-        );
-        let name = Qname::from(&marker.name);
-        assert!(loops.has_returned(&name));
-        assert!(!loops.has_returned(&qname("app.example.org")));
+        let marked = Question::new(&marker.name, Rtype::A, Class::IN);
+        assert!(marker.name.to_string().ends_with(".app.example.org."));
+        assert!(loops.intercepts(&marked, now));
         drop(marker);
-        assert!(!loops.has_returned(&name));
+        assert!(loops.intercepts(&marked, now));
+        assert!(!Loops::default().intercepts(&marked, now));
+        assert!(!loops.is_marker(&qname("app.example.org")));
+        assert!(!loops.is_marker(&qname(&"7".repeat(LABEL_LENGTH))));
+    }
+
+    #[test]
+    fn a_question_that_has_looped_is_held_for_a_while() {
+        let (loops, now) = (Loops::default(), Instant::now());
+        let name = "x.lan".parse().unwrap();
+        let [looped, other] = [Rtype::AAAA, Rtype::A].map(|it| Question::new(&name, it, Class::IN));
+        loops.hold(&looped, now);
+        assert!(loops.intercepts(&looped, now));
+        assert!(!loops.intercepts(&other, now));
+        assert!(!loops.intercepts(&looped, now + HOLD));
     }
 
     #[test]
     fn a_long_name_makes_room() {
         let long = format!("{}.example", vec!["a".repeat(60); 4].join("."));
-        let name = below(qname(&long).as_wire(), u128::MAX).unwrap();
+        let name = below(qname(&long).as_wire(), &"f".repeat(LABEL_LENGTH)).unwrap();
         assert!(name.as_wire().len() <= MAX_NAME);
         assert!(name.to_string().ends_with(".example."));
     }

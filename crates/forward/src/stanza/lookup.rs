@@ -28,17 +28,18 @@ use crate::upstream::udp::pool::SocketPool;
 /// How long one server may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The servers that are asked for a host name before the system is.
+/// The servers that can be queried for a host name, besides the system's resolver.
 #[derive(Default)]
 pub(crate) struct Servers {
-    /// Those of the `resolver` property, which are asked in order.
+    /// The servers of the `resolver` property, which are queried in order.
     pub(crate) resolver: Vec<SocketAddr>,
-    /// The upstreams of each stanza of the block. Those of one stanza are asked together.
+    /// The upstreams of each stanza that forwards the name. Those of one stanza are queried together.
     pub(crate) upstreams: Vec<Vec<Arc<Upstream>>>,
 }
 
-/// Returns the addresses of a host from the first source that knows any: `resolver`, the upstreams
-/// of the block, the system. The error has the reason of each.
+/// Returns the addresses of a host. If `resolver` is set, only its servers are queried. Otherwise
+/// the system's resolver comes first, because only it knows `/etc/hosts` and the names of
+/// containers, and then the upstreams. The error has the reason of each source.
 pub(crate) async fn addresses(
     host: &str,
     servers: impl FnOnce(&Name) -> Servers,
@@ -46,18 +47,22 @@ pub(crate) async fn addresses(
     let name: Name = host.parse().map_err(|error| format!("{error}"))?;
     let Servers {
         resolver,
-        mut upstreams,
+        upstreams,
     } = servers(&name);
-    // RFC 6761 §6.3: localhost is not sent to DNS servers.
-    if name.labels().last() == Some(b"localhost") {
-        upstreams.clear();
-    }
     let mut reasons = Vec::new();
-    for server in resolver {
+    for &server in &resolver {
         match ask(server, &name).await {
             Ok(found) => return Ok(found),
             Err(reason) => reasons.push(reason),
         }
+    }
+    if !resolver.is_empty() {
+        return Err(reasons.join("; "));
+    }
+    match tokio::time::timeout(2 * TIMEOUT, tokio::net::lookup_host((host, 0))).await {
+        Ok(Ok(found)) => return Ok(found.map(|addr| addr.ip()).collect()),
+        Ok(Err(error)) => reasons.push(format!("the system's resolver: {error}")),
+        Err(_) => reasons.push("the system's resolver: i/o timeout".to_owned()),
     }
     for stanza in &upstreams {
         let mut results: FuturesUnordered<_> =
@@ -68,11 +73,6 @@ pub(crate) async fn addresses(
                 Err(reason) => reasons.push(reason),
             }
         }
-    }
-    match tokio::time::timeout(2 * TIMEOUT, tokio::net::lookup_host((host, 0))).await {
-        Ok(Ok(found)) => return Ok(found.map(|addr| addr.ip()).collect()),
-        Ok(Err(error)) => reasons.push(format!("the system's resolver: {error}")),
-        Err(_) => reasons.push("the system's resolver: i/o timeout".to_owned()),
     }
     Err(reasons.join("; "))
 }

@@ -63,7 +63,8 @@ impl Monitor {
     /// Updates the problems, and returns whether they can change without a new failure.
     fn inspect(&mut self, stanza: &Forward, upstreams: &[Arc<Upstream>], now: Instant) -> bool {
         self.report_outages(stanza, upstreams, now);
-        self.report_loops(upstreams);
+        self.report_loops(upstreams, now);
+        self.report_tcp(upstreams, now);
         self.report_sockets(upstreams, now);
         let are_all_refused = self.report_refusals(stanza, now);
         are_all_refused || upstreams.iter().any(|upstream| upstream.is_unsettled(now))
@@ -109,10 +110,22 @@ impl Monitor {
         self.reporter.replace(problems::NO_UPSTREAM, total);
     }
 
-    fn report_loops(&self, upstreams: &[Arc<Upstream>]) {
+    fn report_tcp(&self, upstreams: &[Arc<Upstream>], now: Instant) {
+        let working = upstreams
+            .iter()
+            .filter(|it| !self.down.contains(&**it.label()));
+        let failures = working.filter_map(|upstream| {
+            let cause = upstream.evidence.with(|it| it.tcp_error(now))?;
+            Some(self.scoped(problems::upstream_tcp_fails(upstream.label(), &cause)))
+        });
+        self.reporter
+            .replace(problems::UPSTREAM_TCP_FAILS, failures);
+    }
+
+    fn report_loops(&self, upstreams: &[Arc<Upstream>], now: Instant) {
         let looping = upstreams
             .iter()
-            .filter(|it| it.evidence.with(|it| it.is_looping()));
+            .filter(|it| it.evidence.with(|it| it.is_looping(now)));
         let loops = looping.map(|it| self.scoped(problems::forwarding_loop(it.label())));
         self.reporter
             .replace_with(problems::LOOP, loops, |problem| {

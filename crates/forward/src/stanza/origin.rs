@@ -55,9 +55,9 @@ pub(crate) struct Host {
 /// The addresses that a host name or a file has yielded.
 #[derive(Debug)]
 pub(crate) enum Snapshot {
-    /// Those of a host name.
+    /// A host name and the addresses that it resolved to.
     Host(String, Vec<SocketAddr>),
-    /// Those of a file.
+    /// The path of a resolv.conf file and the addresses in its `nameserver` lines.
     File(PathBuf, Vec<SocketAddr>),
 }
 

@@ -14,6 +14,10 @@ const IDLE: Duration = Duration::from_secs(300);
 /// The number of refusals in that time from which a single client is not a stray one.
 const MANY: u64 = 100;
 
+/// The number of refusals from which all clients count as refused by a stanza that has not
+/// forwarded yet. A real client reaches it within a few look-ups.
+const FEW: u64 = 3;
+
 /// The clients that a stanza has refused since it last forwarded a query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusals {
@@ -40,7 +44,10 @@ impl Refusals {
         let (client, at) = self.last.filter(|(_, at)| now < *at + MEMORY)?;
         let is_locked_out =
             |forwarded| at >= forwarded + IDLE && (self.are_several || self.count >= MANY);
-        Some((client, self.last_forwarded.is_none_or(is_locked_out)))
+        Some((
+            client,
+            self.last_forwarded.map_or(self.count >= FEW, is_locked_out),
+        ))
     }
 }
 
@@ -49,11 +56,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_stanza_that_has_not_forwarded_needs_a_few_refusals() {
+        let client = IpAddr::from([192, 0, 2, 1]);
+        let (mut refusals, now) = (Refusals::default(), Instant::now());
+        for are_all in [false, false, true] {
+            refusals.refused(client, now);
+            assert_eq!(refusals.verdict(now), Some((client, are_all)));
+        }
+    }
+
+    #[test]
     fn a_stanza_that_has_been_in_use_needs_more_than_one_stray_client() {
         let [first, second] = [1, 2].map(|host| IpAddr::from([192, 0, 2, host]));
         let (mut refusals, start) = (Refusals::default(), Instant::now());
-        refusals.refused(first, start);
-        assert_eq!(refusals.verdict(start), Some((first, true)));
         refusals.forwarded(start);
         let now = start + IDLE;
         refusals.refused(first, now);

@@ -15,6 +15,7 @@ use super::origin::{Origin, targets};
 use super::resolv_conf::CHECK_EVERY;
 use super::upstreams::Upstreams;
 use super::{Forward, monitor, upstreams};
+use crate::special_use;
 use crate::upstream::Upstream;
 
 /// How long the start waits for host names. Local names are not served in that time.
@@ -103,7 +104,7 @@ impl Upkeep {
             drop(forward);
             let servers = |name: &Name| Servers {
                 resolver: resolver.clone(),
-                upstreams: helpers(&self.block, name),
+                upstreams: lookup_upstreams(&self.block, name),
             };
             join_all(self.origins.iter_mut().map(|it| it.check(&servers))).await;
             let Some(upstreams) = self.forward.upgrade().map(|it| self.publish(&it)) else {
@@ -162,20 +163,107 @@ fn inherit(forward: &Forward, origins: &mut [Origin], previous: &[&Forward]) {
     }
 }
 
-/// Returns the upstreams that can look up `name`, by stanza, beginning with the stanzas that
-/// forward it. Upstreams that are given by name are left out: none decides on its own address.
-fn helpers(block: &[Weak<Forward>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
-    let mut stanzas: Vec<_> = block.iter().filter_map(Weak::upgrade).collect();
-    stanzas.sort_by_key(|stanza| !stanza.claims(&Qname::from(name)));
-    let with_addresses = |stanza: &Arc<Forward>| {
-        let (origins, upstreams) = (stanza.origins.load(), stanza.upstreams.load());
-        let is_named = |it: &Upstream| origins.iter().any(|origin| origin.names(it.target().addr));
-        upstreams
-            .all()
-            .iter()
-            .filter(|it| !is_named(it))
-            .cloned()
-            .collect()
-    };
-    stanzas.iter().map(with_addresses).collect()
+/// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that
+/// are given by name are left out, so that none decides on its own address. A name with a single
+/// label is local, and is not sent to public addresses.
+fn lookup_upstreams(block: &[Weak<Forward>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
+    let qname = Qname::from(name);
+    let mut found = Vec::new();
+    let stanzas = block.iter().filter_map(Weak::upgrade);
+    for stanza in stanzas.filter(|it| it.claims(&qname)) {
+        let is_in_block =
+            stanza.zones.is_empty() || stanza.zones.iter().any(|it| name.is_within(it));
+        let is_answered_here =
+            special_use::zone(&qname).is_some_and(|zone| !stanza.takes_special(&qname, zone.kind));
+        if !is_in_block || is_answered_here {
+            break;
+        }
+        let origins = stanza.origins.load();
+        let is_usable = |upstream: &&Arc<Upstream>| {
+            let addr = upstream.target().addr;
+            !origins.iter().any(|origin| origin.names(addr))
+                && (name.label_count() > 1 || special_use::is_private(addr.ip()))
+        };
+        let upstreams = stanza.upstreams_about(&qname);
+        found.push(upstreams.iter().filter(is_usable).cloned().collect());
+        if !stanza.may_leave() {
+            break;
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, SocketAddr};
+
+    use portolan_testkit::upstream::FakeUpstream;
+    use prometheus::Registry;
+    use tokio_util::sync::CancellationToken;
+    use tokio_util::task::TaskTracker;
+
+    use super::*;
+    use crate::stanza::lookup::addresses;
+    use crate::{Config, Context, Families, UpstreamConfig};
+
+    /// The system resolves this name to 127.0.0.1 without a query, like one in `/etc/hosts`.
+    const SYSTEM_NAME: &str = "127.1";
+
+    #[tokio::test]
+    async fn a_name_goes_only_to_the_upstreams_that_it_is_forwarded_to() {
+        let [corp, router, public] =
+            ["10.0.0.1:53", "192.168.1.1:53", "203.0.113.53:53"].map(|it| it.parse().unwrap());
+        let stanzas = [
+            stanza("corp.example", &[corp]).await,
+            stanza(".", &[router, public]).await,
+        ];
+        let block = stanzas.each_ref().map(Arc::downgrade);
+        for (name, expected) in [
+            ("dns.corp.example", &[corp][..]),
+            ("dns.example.org", &[router, public]),
+            ("dns.home.arpa", &[router]),
+            ("unbound", &[router]),
+            ("localhost", &[]),
+        ] {
+            let found = lookup_upstreams(&block, &name.parse().unwrap()).concat();
+            let found: Vec<_> = found.iter().map(|it| it.target().addr).collect();
+            assert_eq!(found, expected, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_system_comes_before_the_upstreams_and_resolver_excludes_both() {
+        let upstream = FakeUpstream::answering().await.unwrap();
+        let stanza = stanza(".", &[upstream.addr()]).await;
+        let servers = |resolver| Servers {
+            resolver,
+            upstreams: vec![stanza.upstreams.load().all().to_vec()],
+        };
+        let found = addresses(SYSTEM_NAME, |_| servers(Vec::new())).await;
+        assert_eq!(found, Ok(vec![IpAddr::from([127, 0, 0, 1])]));
+
+        let silent = FakeUpstream::black_hole().await.unwrap();
+        let found = addresses(SYSTEM_NAME, |_| servers(vec![silent.addr()])).await;
+        found.unwrap_err();
+        assert_eq!(upstream.count(), 0);
+    }
+
+    /// Builds a stanza without starting it.
+    async fn stanza(from: &str, upstreams: &[SocketAddr]) -> Arc<Forward> {
+        let families = Families::register(&Registry::new()).unwrap();
+        let context = Context::new(TaskTracker::new(), CancellationToken::new(), families);
+        let config = Config {
+            from: vec![from.parse().unwrap()],
+            upstreams: upstreams
+                .iter()
+                .copied()
+                .map(UpstreamConfig::Addr)
+                .collect(),
+            ..Config::default()
+        };
+        Forward::prepare(Vec::new(), config, &context)
+            .await
+            .unwrap()
+            .forward
+    }
 }

@@ -31,6 +31,18 @@ const CONTROL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long sockets have to be available again before their lack is over.
 const SOCKET_RECOVERY: Duration = Duration::from_secs(2);
 
+/// How long a forwarding loop is reported if the upstream answers no further query.
+const LOOP_LIFETIME: Duration = Duration::from_secs(300);
+
+/// How long failed TCP connections are reported if no further one is attempted.
+const TCP_LIFETIME: Duration = Duration::from_secs(600);
+
+/// How long TCP connections have to keep failing. A restart of the upstream takes less.
+const TCP_PERSISTENCE: Duration = Duration::from_secs(1);
+
+/// How long after a failed health check a TCP failure is attributed to that outage.
+const OUTAGE_AFTERMATH: Duration = Duration::from_secs(10);
+
 /// What the queries to one upstream have shown.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
@@ -42,12 +54,23 @@ pub(crate) struct Evidence {
     has_probe_failed: bool,
     last_loop: Option<Instant>,
     last_socket_error: Option<(Instant, Cause)>,
+    last_failed_probe: Option<Instant>,
+    tcp_failures: Option<TcpFailures>,
+}
+
+/// The failed TCP connections since the last response over TCP.
+#[derive(Debug)]
+struct TcpFailures {
+    first: Instant,
+    last: Instant,
+    cause: Cause,
 }
 
 /// [`Evidence`] that a usable answer updates without a lock, unless something has failed.
 #[derive(Debug, Default)]
 pub(crate) struct SharedEvidence {
     is_clean: AtomicBool,
+    has_tcp_failed: AtomicBool,
     evidence: Mutex<Evidence>,
 }
 
@@ -77,7 +100,8 @@ impl Evidence {
         sent: Instant,
         now: Instant,
     ) {
-        if self.recovered.is_some_and(|recovered| sent < recovered) {
+        let may_be_loop = self.has_just_looped(now) && cause.can_depend_on_name();
+        if may_be_loop || self.recovered.is_some_and(|recovered| sent < recovered) {
             return;
         }
         self.streak.take_if(|streak| !streak.is_live(now));
@@ -102,14 +126,43 @@ impl Evidence {
 
     /// Records the result of a health check. An outage that the checks have seen ends with them.
     pub(crate) fn probed(&mut self, is_alive: bool, now: Instant) {
+        if !is_alive {
+            (self.last_failed_probe, self.tcp_failures) = (Some(now), None);
+        }
         if std::mem::replace(&mut self.has_probe_failed, !is_alive) && is_alive {
             self.recover(now);
         }
     }
 
-    /// Records a forwarding loop.
+    /// Records a forwarding loop, which explains the failures so far.
     pub(crate) fn looped(&mut self, now: Instant) {
         self.last_loop = Some(now);
+        self.streak = None;
+    }
+
+    /// Records a failed TCP connection to an upstream whose health checks use UDP.
+    pub(crate) fn tcp_failed(&mut self, cause: &Cause, now: Instant) {
+        if self
+            .last_failed_probe
+            .is_some_and(|at| now < at + OUTAGE_AFTERMATH)
+        {
+            return;
+        }
+        let earlier = self
+            .tcp_failures
+            .take()
+            .filter(|it| now < it.last + TCP_LIFETIME);
+        self.tcp_failures = Some(TcpFailures {
+            first: earlier.map_or(now, |it| it.first),
+            last: now,
+            cause: cause.clone(),
+        });
+    }
+
+    /// Returns why TCP connections fail, if they keep failing while UDP works.
+    pub(crate) fn tcp_error(&self, now: Instant) -> Option<Cause> {
+        let TcpFailures { first, last, cause } = self.tcp_failures.as_ref()?;
+        (*last >= *first + TCP_PERSISTENCE && now < *last + TCP_LIFETIME).then(|| cause.clone())
     }
 
     /// Records that this host could not open a socket to the upstream.
@@ -122,7 +175,7 @@ impl Evidence {
         let is_early = self
             .last_control
             .is_some_and(|last| now < last + CONTROL_INTERVAL);
-        if is_early || self.is_looping() {
+        if is_early || self.has_just_looped(now) {
             return false;
         }
         let Some(streak) = &mut self.streak else {
@@ -156,9 +209,10 @@ impl Evidence {
         (streak.is_confirmed || is_broad).then(|| (streak.cause.clone(), streak.count))
     }
 
-    /// Returns whether a loop was found. It counts until a usable answer comes [`MEMORY`] later.
-    pub(crate) fn is_looping(&self) -> bool {
-        self.last_loop.is_some()
+    /// Returns whether a loop was found. It counts until a usable answer comes [`MEMORY`] later,
+    /// and for [`LOOP_LIFETIME`] at most.
+    pub(crate) fn is_looping(&self, now: Instant) -> bool {
+        self.last_loop.is_some_and(|at| now < at + LOOP_LIFETIME)
     }
 
     /// Returns why there is no socket to the upstream, if that is so.
@@ -169,9 +223,11 @@ impl Evidence {
 
     /// Returns whether the findings can change without another failure.
     pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
-        self.streak.as_ref().is_some_and(|it| it.is_live(now))
-            || self.is_looping()
-            || self.socket_error(now).is_some()
+        self.streak.as_ref().is_some_and(|it| it.is_live(now)) || self.socket_error(now).is_some()
+    }
+
+    fn has_just_looped(&self, now: Instant) -> bool {
+        self.last_loop.is_some_and(|at| now < at + MEMORY)
     }
 
     fn answered(&mut self, question: Option<Question>, now: Instant) {
@@ -207,11 +263,20 @@ impl SharedEvidence {
         }
     }
 
+    /// Records a response over TCP.
+    pub(crate) fn tcp_answered(&self) {
+        if self.has_tcp_failed.load(Ordering::Acquire) {
+            self.with(|evidence| evidence.tcp_failures = None);
+        }
+    }
+
     /// Reads or changes the evidence.
     pub(crate) fn with<R>(&self, change: impl FnOnce(&mut Evidence) -> R) -> R {
         let mut evidence = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut evidence);
         self.is_clean.store(evidence.is_clean(), Ordering::Release);
+        self.has_tcp_failed
+            .store(evidence.tcp_failures.is_some(), Ordering::Release);
         result
     }
 
@@ -278,6 +343,41 @@ mod tests {
         assert!(evidence.verdict(now + MEMORY).is_none());
         evidence.answered(None, now);
         assert!(evidence.verdict(now).is_none());
+    }
+
+    #[test]
+    fn a_loop_expires_without_further_queries() {
+        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        evidence.looped(now);
+        assert!(evidence.is_looping(now + MEMORY));
+        assert!(!evidence.is_unsettled(now));
+        assert!(!evidence.is_looping(now + LOOP_LIFETIME));
+    }
+
+    #[test]
+    fn failures_around_a_loop_do_not_count() {
+        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        fail(&mut evidence, "d#.lan.", now);
+        evidence.looped(now);
+        fail(&mut evidence, "d#.lan.", now);
+        assert!(evidence.verdict(now).is_none());
+        fail(&mut evidence, "d#.lan.", now + MEMORY);
+        assert!(evidence.verdict(now + MEMORY).is_some());
+    }
+
+    #[test]
+    fn tcp_failures_count_if_they_persist_outside_an_outage() {
+        let (mut evidence, start) = (Evidence::default(), Instant::now());
+        let now = start + TCP_PERSISTENCE;
+        evidence.tcp_failed(&Cause::Timeout, start);
+        assert!(evidence.tcp_error(now).is_none());
+        evidence.tcp_failed(&Cause::Timeout, now);
+        assert!(evidence.tcp_error(now).is_some());
+        assert!(evidence.tcp_error(now + TCP_LIFETIME).is_none());
+        evidence.probed(false, now);
+        evidence.tcp_failed(&Cause::Timeout, now);
+        evidence.tcp_failed(&Cause::Timeout, now + TCP_PERSISTENCE);
+        assert!(evidence.tcp_error(now + TCP_PERSISTENCE).is_none());
     }
 
     #[test]

@@ -103,7 +103,7 @@ impl Upstream {
     pub(crate) fn outage(&self, now: Instant) -> Option<Outage> {
         let (standing, cause, _) = self.condition(now);
         (standing >= Standing::Failing).then(|| {
-            let is_looping = self.evidence.with(|it| it.is_looping());
+            let is_looping = self.evidence.with(|it| it.is_looping(now));
             let cause = cause.unwrap_or(Cause::Timeout);
             Outage::of_address(
                 self.label(),
