@@ -18,6 +18,22 @@ spec:
           annotations:
             summary: "{{ $labels.instance }} gives no metrics"
 
+        # These two cover everything that `portolan status` reports. The alerts after them overlap
+        # with them in part, and have thresholds that can be tuned.
+        - alert: PortolanCriticalProblem
+          expr: portolan_problems{job="portolan", severity="critical"} > 0
+          for: 5m
+          labels: {severity: page}
+          annotations:
+            summary: "{{ $labels.instance }} has the problem {{ $labels.code }}: portolan status shows the remedy"
+
+        - alert: PortolanProblem
+          expr: portolan_problems{job="portolan", severity=~"warning|notice"} > 0
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "{{ $labels.instance }} has the problem {{ $labels.code }}: portolan status shows the remedy"
+
         - alert: PortolanRestarts
           expr: changes(process_start_time_seconds{job="portolan"}[15m]) > 2
           labels: {severity: ticket}
