@@ -5,5 +5,5 @@
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &[u8]| {
-    portolan_docker::Config::fuzz_labels(input);
+    portolan_docker::fuzz_labels(input);
 });

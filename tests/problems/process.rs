@@ -96,6 +96,28 @@ fn a_failed_reload_is_a_problem_until_the_file_is_restored() -> anyhow::Result<(
 }
 
 #[test]
+fn a_failed_reload_of_an_unchanged_file_stays_a_problem() -> anyhow::Result<()> {
+    let lines = "loadbalance weighted weights";
+    let weights = "nas.home.arpa\n192.0.2.5 1\n";
+    let site = Site::start_with(&corefile(lines), |launch, _| {
+        launch
+            .file("weights", weights)
+            .args(["-pidfile", "run/pid"])
+    })?;
+    let directory = site.process.directory();
+    fs::remove_file(directory.join("weights"))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_raised(&site, "reload_failed", "could not be applied")?;
+    // The inspection that writes the pid file also compares the configuration.
+    fs::create_dir(directory.join("run"))?;
+    await_cleared(&site, "pid_file_unwritable")?;
+    await_raised(&site, "reload_failed", "could not be applied")?;
+    fs::write(directory.join("weights"), weights)?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_cleared(&site, "reload_failed")
+}
+
+#[test]
 fn an_edit_that_reload_will_apply_leaves_the_server_healthy() -> anyhow::Result<()> {
     let site = Site::start(&corefile("reload 1h"))?;
     site.rewrite(&corefile("reload 1h\nerrors"))?;

@@ -3,7 +3,7 @@
 
 mod socket;
 
-use std::io::{self, Read, Write};
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
@@ -147,14 +147,9 @@ pub(crate) fn ask_or_socket(
 
 /// Explains a failed connection. `hint` is empty if the user named the address.
 fn unreachable(error: &anyhow::Error, hint: &str) -> Unreachable {
-    let is_refused = error
-        .downcast_ref::<io::Error>()
-        .is_some_and(|it| it.kind() == io::ErrorKind::ConnectionRefused);
-    let summary = match hint {
-        "" if is_refused => "No server is running at this address.\n",
-        "" => "",
-        _ if socket::is_any() => "",
-        _ => {
+    let summary = match hint.is_empty() || socket::is_any() {
+        true => "",
+        false => {
             "No server is running on this host. If it runs in a container, run the command \
              there: docker exec CONTAINER portolan ...\n"
         }

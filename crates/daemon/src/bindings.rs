@@ -34,7 +34,7 @@ pub(crate) struct Bindings {
 }
 
 impl Bindings {
-    /// Follows nothing yet.
+    /// Creates a tracker without a configuration.
     pub(crate) fn new() -> Self {
         Self {
             config: None,
@@ -56,7 +56,7 @@ impl Bindings {
 
     /// Keeps the problems up to date until an interface has an address without a listener. Then
     /// returns the configuration, which has to be applied again. Cancel safe.
-    pub(crate) async fn gained(&mut self, server: &Server) -> Arc<Config> {
+    pub(crate) async fn wait_for_new_address(&mut self, server: &Server) -> Arc<Config> {
         let Some(config) = self.config.clone() else {
             return std::future::pending().await;
         };
@@ -100,7 +100,7 @@ impl Bindings {
 }
 
 /// Returns what `portolan check` says about the addresses of a block that the host lacks.
-pub(crate) fn doubts(bind: &[Located<Bind>]) -> Vec<String> {
+pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
     let interfaces = addresses::interfaces().unwrap_or_default();
     let problems = inspect(bind, &interfaces).into_iter();
     let missing = problems.filter(|problem| problem.kind != problems::NO_LISTENER);

@@ -8,7 +8,6 @@ mod finding;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -86,7 +85,7 @@ fn doubts(loaded: &Loaded) -> Vec<Finding> {
     let mut told = BTreeSet::new();
     for block in &loaded.config.blocks {
         if let Some(bind) = block.bind.first() {
-            findings.extend(bindings::doubts(&block.bind).into_iter().map(|message| {
+            findings.extend(bindings::warnings(&block.bind).into_iter().map(|message| {
                 let position = bind.position.clone();
                 Finding::from(&Warning { position, message })
             }));
@@ -161,7 +160,7 @@ fn unreadable_upstreams(forward: &Forward) -> impl Iterator<Item = String> {
         let Upstream::ResolvConf(path) = upstream else {
             return None;
         };
-        let error = File::open(path).err()?;
+        let error = portolan_text::file::open(path).err()?;
         Some(format!(
             "the server would wait for upstreams: {}: {error}",
             path.display()
@@ -176,7 +175,7 @@ fn open_certificates(forward: &Forward) -> anyhow::Result<()> {
     };
     let identity = files.identity.iter().flat_map(|(cert, key)| [cert, key]);
     for path in identity.chain(&files.authority).map(Path::new) {
-        File::open(path).with_context(|| format!("tls: {}", path.display()))?;
+        portolan_text::file::open(path).with_context(|| format!("tls: {}", path.display()))?;
     }
     Ok(())
 }

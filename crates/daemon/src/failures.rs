@@ -27,7 +27,7 @@ fn failures(answers: u64, failed: u64) -> Option<Problem> {
                 "{failed} of {answers} answers in the last minute were SERVFAIL."
             ))
             .with_remedy(
-                "Fix any other problem first. Then add errors to the server block to log the \
+                "Fix any other problem first. Then add the errors directive to log the \
                  failing names, and run portolan explain for one of them.",
             )
     })

@@ -2,7 +2,6 @@
 
 mod secrets;
 
-use std::io::Read as _;
 use std::path::Path;
 use std::{fmt, fs};
 
@@ -192,7 +191,7 @@ fn mistakes_text(errors: &config::Errors) -> String {
     lines.join("\n")
 }
 
-/// Reads a file.
+/// Reads a file, which may be a pipe: `-conf /dev/stdin` and `-conf <(...)` work at the start.
 fn read(path: &str) -> Result<String, LoadError> {
     fs::File::open(path)
         .and_then(read_text)
@@ -213,16 +212,7 @@ fn read_stdin() -> Result<String, LoadError> {
 
 /// Reads a text, up to [`MAX_FILE`].
 fn read_text(source: impl std::io::Read) -> std::io::Result<String> {
-    let mut octets = Vec::new();
-    source.take(MAX_FILE + 1).read_to_end(&mut octets)?;
-    if octets.len() as u64 > MAX_FILE {
-        let message = format!("file too large: the limit is {} MiB", MAX_FILE >> 20);
-        return Err(std::io::Error::new(
-            std::io::ErrorKind::FileTooLarge,
-            message,
-        ));
-    }
-    Ok(config::text_of(octets))
+    portolan_text::file::read_to_limit(source, MAX_FILE).map(config::text_of)
 }
 
 /// Where a relative path was looked for.

@@ -16,7 +16,7 @@ use crate::{addresses, pipeline, translate};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AllowedReaders(Arc<ArcSwap<Rules>>);
 
-/// What the `console` directive says about it.
+/// The rules that decide who may read the console.
 #[derive(Debug, Default)]
 struct Rules {
     /// Clients that may.

@@ -72,6 +72,8 @@ struct Supervisor {
     digests: Digests,
     /// `reload` of the configuration in effect.
     reload: Option<portolan_config::Reload>,
+    /// Tells whether a program is writing the configuration file, once `reload` reads it.
+    writers: Option<portolan_files::WriteWatch>,
     /// The `bind` directives of the configuration in effect.
     bindings: Bindings,
     /// The admin endpoints.
@@ -193,6 +195,7 @@ impl Supervisor {
             generation: Generation::none(),
             digests: Digests::default(),
             reload: None,
+            writers: None,
             bindings: Bindings::new(),
             admin,
             readiness,
@@ -216,6 +219,7 @@ impl Supervisor {
     /// banner's line for each zone and listener.
     async fn apply(&mut self, loaded: &Loaded, patience: Duration) -> anyhow::Result<Vec<String>> {
         let config = &loaded.config;
+        self.watch_writers(config).await;
         let zones = self.install(config, patience).await?;
         self.digests = Digests {
             current: config.digest.clone(),
@@ -380,7 +384,7 @@ impl Supervisor {
                         }
                         continue;
                     }
-                    config = self.bindings.gained(&self.parts.server) => {
+                    config = self.bindings.wait_for_new_address(&self.parts.server) => {
                         waiting = signals.until_stop(self.rebind(&config)).await;
                         continue;
                     }

@@ -9,6 +9,8 @@
 
 mod caddy;
 mod check;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
 mod misspelt;
 mod problems;
 mod publish;

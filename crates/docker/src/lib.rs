@@ -80,3 +80,6 @@ pub use reasons::Reasons;
 pub use reasons::Witness;
 pub use task::DockerHandle;
 pub use task::DockerTask;
+
+#[cfg(any(test, fuzzing))]
+pub use labels::fuzz::check as fuzz_labels;

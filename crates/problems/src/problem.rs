@@ -148,7 +148,7 @@ impl Problem {
     }
 }
 
-fn truncated(mut text: String) -> String {
+pub(crate) fn truncated(mut text: String) -> String {
     if text.len() > MAX_TEXT {
         text.truncate(text.floor_char_boundary(MAX_TEXT));
         text.push_str("...");

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
+use crate::problem::truncated;
 use crate::{Kind, Problem};
 
 /// The most problems of one kind that one reporter can hold. Further ones are only logged.
@@ -113,7 +114,12 @@ impl Registry {
         all.sort_by_key(|active| (active.problem.kind.severity, active.since));
         let mut seen = std::collections::BTreeSet::new();
         all.retain(|active| seen.insert((active.problem.kind, &active.problem.subject)));
-        all.into_iter().cloned().collect()
+        let mut all: Vec<Active> = all.into_iter().cloned().collect();
+        // The subject is the key of the entry, so only this copy of it can be shortened.
+        for Active { problem, .. } in &mut all {
+            problem.subject = truncated(std::mem::take(&mut problem.subject));
+        }
+        all
     }
 }
 

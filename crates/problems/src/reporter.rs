@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
 use crate::registry::{Now, Owner, Registry};
-use crate::{Active, Kind, Problem, Severity};
+use crate::{Active, Kind, MAX_PER_KIND, Problem, Severity};
 
 static REGISTRY: Mutex<Registry> = Mutex::new(Registry::new());
 
@@ -73,7 +73,8 @@ impl Reporter {
         problems: impl IntoIterator<Item = Problem>,
         mut log: impl FnMut(&Problem),
     ) {
-        let problems: Vec<Problem> = problems.into_iter().collect();
+        // Problems beyond the limit would not be kept, so each call would log them again.
+        let problems: Vec<Problem> = problems.into_iter().take(MAX_PER_KIND).collect();
         let subjects: BTreeSet<&str> = problems.iter().map(|it| &*it.subject).collect();
         self.retain(kind, |subject| subjects.contains(subject));
         for problem in problems {

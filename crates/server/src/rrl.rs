@@ -88,16 +88,9 @@ pub(crate) struct Admission {
     zone: Option<Name>,
     /// The cookie for the response, if the query had one.
     cookie: Option<Cookie>,
+    /// Whether the cookie has an invalid length, which calls for FORMERR (RFC 7873 §5.2.2).
+    pub(crate) is_malformed: bool,
     max_size: usize,
-}
-
-/// The reason why a remote query is not answered in the usual way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rejection {
-    /// The client has sent too many queries, and gets no response.
-    TooManyRequests,
-    /// The cookie has an invalid length, which calls for FORMERR (RFC 7873 §5.2.2).
-    MalformedCookie,
 }
 
 // === impl RateLimiter ===
@@ -129,12 +122,12 @@ impl RateLimiter {
         !is_private(client) && !self.local.contain(client)
     }
 
-    /// Checks the cookie and the request rate of a remote query.
+    /// Checks the cookie and the request rate of a remote query. `None` means to drop it.
     pub(crate) fn admit(
         self: &Arc<Self>,
         routes: &Routes,
         received: &Received<'_>,
-    ) -> Result<Admission, Rejection> {
+    ) -> Option<Admission> {
         let client = received.client.ip().to_canonical();
         let query = Query::read(received.message).ok();
         let query = query.as_ref();
@@ -145,20 +138,14 @@ impl RateLimiter {
         let edns = query.and_then(|query| query.edns.filter(|edns| edns.version == 0));
         let cookie = edns
             .and_then(|edns| edns.options.find(cookie::OPTION))
-            .map(|option| SECRET.respond(option, client, portolan_tsig::unix_seconds()))
-            .map(|cookie| cookie.ok_or(Rejection::MalformedCookie));
+            .map(|option| SECRET.respond(option, client, portolan_tsig::unix_seconds()));
+        let (is_malformed, cookie) = (matches!(cookie, Some(None)), cookie.flatten());
         let prefix = match client {
             IpAddr::V4(_) => limits.ipv4_prefix,
             IpAddr::V6(_) => limits.ipv6_prefix,
         };
         let network = IpNet::new(client, prefix).map_or_else(|_| client.into(), |it| it.trunc());
-        let is_verified = matches!(
-            cookie,
-            Some(Ok(Cookie {
-                was_valid: true,
-                ..
-            }))
-        );
+        let is_verified = cookie.is_some_and(|cookie| cookie.was_valid);
         if let Some(rate) = limits.requests.filter(|_| !is_verified)
             && !self
                 .accounts
@@ -167,17 +154,18 @@ impl RateLimiter {
             self.families.requests_exceeded.inc();
             self.report(network, received.now);
             if !limits.report_only {
-                return Err(Rejection::TooManyRequests);
+                return None;
             }
         }
         let route = query.and_then(|query| of_query(routes, &received.request(query)));
         let block = route.map(|(_, block)| &**block);
-        Ok(Admission {
+        Some(Admission {
             limiter: Arc::clone(self),
             limits: Arc::clone(limits),
             network,
             zone: route.map(|(zone, _)| zone.clone()),
-            cookie: cookie.transpose()?,
+            cookie,
+            is_malformed,
             max_size: query.map_or(usize::MAX, |query| frame(block, query, received).limit),
         })
     }

@@ -89,7 +89,6 @@ struct Listener {
     sockets: Vec<Arc<UdpSocket>>,
     /// Its UDP workers.
     workers: Vec<JoinHandle<()>>,
-    /// Holds its problems.
     reporter: Reporter,
 }
 

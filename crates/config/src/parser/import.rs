@@ -3,11 +3,12 @@
 //! A relative path is relative to the directory of the file that holds the
 //! `import`. A pattern may hold one `*` and one `?`.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+use portolan_text::file;
 
 use crate::diagnostic::ConfigError;
 use crate::env::References;
@@ -207,20 +208,14 @@ enum ReadProblem {
 
 /// Reads a file.
 fn read_text(path: &Path) -> Result<String, ReadProblem> {
-    let metadata = fs::metadata(path).map_err(|error| match error.kind() {
+    let bytes = file::read(path, MAX_FILE_LENGTH).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => ReadProblem::Missing,
+        io::ErrorKind::IsADirectory => ReadProblem::Directory,
+        io::ErrorKind::FileTooLarge => ReadProblem::TooLarge,
+        _ if file::is_not_regular(&error) => ReadProblem::NotRegular,
         _ => ReadProblem::Io(error),
     })?;
-    if metadata.is_dir() {
-        return Err(ReadProblem::Directory);
-    }
-    if !metadata.is_file() {
-        return Err(ReadProblem::NotRegular);
-    }
-    if metadata.len() > MAX_FILE_LENGTH {
-        return Err(ReadProblem::TooLarge);
-    }
-    fs::read(path).map(text_of).map_err(ReadProblem::Io)
+    Ok(text_of(bytes))
 }
 
 /// The files that match a pattern below a directory, sorted. Directories that

@@ -31,7 +31,7 @@ pub(super) struct Listeners {
 // === impl Listeners ===
 
 impl Listeners {
-    /// Those of a configuration.
+    /// Builds the listeners of a configuration.
     pub(super) fn new(config: &Config, parts: &Parts) -> anyhow::Result<Self> {
         let (watcher, running) = (&parts.certificates, parts.server.listeners());
         let mut listeners = Self::default();

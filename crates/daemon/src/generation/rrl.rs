@@ -24,9 +24,13 @@ pub(super) fn limiter(blocks: &[&ServerBlock], parts: &Parts) -> Arc<RateLimiter
     }
     // A directive does not reach into the zones of another server block.
     if !zones.is_empty() {
-        let others = blocks.iter().filter(|block| block.rrl.is_empty());
-        let others = others.flat_map(|block| block.zones());
-        zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
+        for block in blocks {
+            let own = || block.rrl.iter().flat_map(|directive| &directive.zones);
+            let others = block
+                .zones()
+                .filter(|zone| !own().any(|it| zone.is_within(it)));
+            zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
+        }
     }
     let size = directives().map(|directive| directive.table_size).max();
     let size = size.unwrap_or_else(|| Rrl::default().table_size);

@@ -99,8 +99,7 @@ impl Supervisor {
     /// Compares the configuration on disk, with its imports, to the one in effect.
     async fn check_configuration_file(&mut self) {
         // A pipe, such as `-conf <(...)`, can be read only once.
-        let is_file = |path| fs::metadata(path).map_or(self.was_file, |it| it.is_file());
-        if !self.origin.path().is_some_and(is_file) {
+        if !self.was_file {
             return;
         }
         let loaded = self.load().await;
@@ -113,7 +112,7 @@ impl Supervisor {
             self.problems.replace(problems::CONFIG_UNREADABLE, None);
         }
         if on_disk.as_ref() == Some(&self.digests.current) {
-            return self.note_up_to_date();
+            return self.note_unchanged();
         }
         let is_new = on_disk != self.digests.failed && on_disk != self.digests.unreadable;
         let file = self.origin.to_string();

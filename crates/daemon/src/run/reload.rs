@@ -29,11 +29,26 @@ impl Supervisor {
         }
     }
 
+    /// Starts to watch for writers of the configuration file, if `reload` is going to read it.
+    pub(super) async fn watch_writers(&mut self, config: &portolan_config::Config) {
+        if let (None, Some(_), Some(path)) = (&self.writers, &config.reload, self.origin.path()) {
+            self.writers = Some(portolan_files::WriteWatch::new(path).await);
+        }
+    }
+
     /// Loads the configuration again if it says something else.
     pub(super) async fn reload_if_changed(&mut self) {
         const FAILED: &str = "plugin/reload: Corefile changed but reload failed";
-        match self.load().await {
-            Ok(loaded) if loaded.config.digest == self.digests.current => self.note_up_to_date(),
+        let load = self.load();
+        let loaded = match &mut self.writers {
+            Some(writers) => writers.unless_written(load).await,
+            None => Some(load.await),
+        };
+        let Some(loaded) = loaded else {
+            return;
+        };
+        match loaded {
+            Ok(loaded) if loaded.config.digest == self.digests.current => self.note_unchanged(),
             Ok(loaded) if Some(&loaded.config.digest) == self.digests.failed.as_ref() => {}
             Ok(loaded) => {
                 tracing::info!("Reloading");
@@ -54,7 +69,7 @@ impl Supervisor {
     }
 
     /// Reads the configuration without holding up the control plane.
-    pub(super) async fn load(&self) -> Result<Loaded, LoadError> {
+    pub(super) fn load(&self) -> impl Future<Output = Result<Loaded, LoadError>> + use<> {
         let (origin, port) = (self.origin.clone(), self.port);
         let path = origin.to_string();
         let load = move || {
@@ -65,14 +80,15 @@ impl Supervisor {
             }
             origin.load(port)
         };
-        tokio::task::spawn_blocking(load)
-            .await
-            .unwrap_or_else(|error| {
+        async move {
+            let loaded = tokio::task::spawn_blocking(load).await;
+            loaded.unwrap_or_else(|error| {
                 Err(LoadError::Read {
                     path,
                     reason: error.into(),
                 })
             })
+        }
     }
 
     /// Replaces the configuration in effect, or reports what has `failed`.
@@ -104,6 +120,15 @@ impl Supervisor {
         self.digests.failed = None;
         self.clear_changes();
         self.problems.replace(problems::RELOAD_FAILED, None);
+    }
+
+    /// Notes that the file equals the configuration in effect. A reload of that same text may
+    /// still have failed, for example on a certificate that it names.
+    pub(super) fn note_unchanged(&mut self) {
+        match self.digests.failed.as_ref() == Some(&self.digests.current) {
+            true => self.clear_changes(),
+            false => self.note_up_to_date(),
+        }
     }
 
     fn clear_changes(&self) {

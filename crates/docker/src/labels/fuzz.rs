@@ -20,17 +20,9 @@ const MAX_NAMES: usize = 8;
 /// A description quotes at most a key and two texts of 48 characters, each escaped.
 const MAX_DESCRIPTION: usize = 2_048;
 
-#[cfg(fuzzing)]
-impl crate::Config {
-    /// Runs the `labels` fuzz target.
-    pub fn fuzz_labels(input: &[u8]) -> bool {
-        check(input)
-    }
-}
-
 /// Treats the input as `KEY=VALUE` lines, which are both the labels and the environment of a
 /// container. A tab in a line stands for a line break. Returns whether there is a name.
-fn check(input: &[u8]) -> bool {
+pub fn check(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<String> = text.lines().map(|line| line.replace('\t', "\n")).collect();
     let request = read_lines(&lines);

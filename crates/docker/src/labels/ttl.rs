@@ -1,9 +1,5 @@
 //! The label that says how long records may be cached.
 
-#[cfg(any(test, fuzzing))]
-#[path = "fuzz.rs"]
-mod fuzz;
-
 use portolan_text::unquoted;
 
 use super::problems::Problems;

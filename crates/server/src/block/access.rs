@@ -3,7 +3,8 @@
 //! Guards see only the name in the query. A response can lead on to other names through CNAME and
 //! DNAME records, and can carry addresses in its additional section. Those may come from the
 //! table, a zone, the cache or an upstream, so they are checked in one place, once the response is
-//! complete: a client gets no record that it would be denied if it queried for it directly.
+//! complete: a client gets no record that it would be denied if it queried for it directly,
+//! except aliases and the authority section.
 
 use std::sync::Arc;
 

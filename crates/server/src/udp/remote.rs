@@ -11,7 +11,7 @@ use crate::clock::now;
 use crate::fast::{Batch, Read, ShortWay};
 use crate::handle::{self, Step};
 use crate::received::Received;
-use crate::rrl::{RateLimiter, Rejection};
+use crate::rrl::RateLimiter;
 use crate::tally::Tallies;
 
 /// One query of a remote client.
@@ -43,23 +43,23 @@ impl Worker {
         } = query;
         let (peer, local) = (datagram.peer, datagram.local);
         response.clear();
-        let admission = match limiter.admit(batch.routing.zones(), &received) {
-            Ok(admission) => admission,
-            Err(Rejection::TooManyRequests) => return,
-            // The response is only a header, so it amplifies nothing.
-            Err(Rejection::MalformedCookie) => {
-                if let Ok(query) = DnsQuery::read(received.message) {
-                    ResponseWriter::bare(response, query.id, query.flags, Rcode::FORMERR);
-                    outgoing.outbox.push(response, peer, local);
-                }
-                return self.shared.families.malformed.inc();
-            }
+        let Some(admission) = limiter.admit(batch.routing.zones(), &received) else {
+            return;
         };
-        let (size, client) = (received.message.len(), received.client.ip());
-        let short_way = read.map_or(ShortWay::None, |read| {
-            batch.answer(read, size, client, tallies, response)
-        });
-        match handle::go_on(batch, short_way, || received, response, &mut None, tallies) {
+        let step = if admission.is_malformed
+            && let Ok(query) = DnsQuery::read(received.message)
+        {
+            self.shared.families.malformed.inc();
+            ResponseWriter::bare(response, query.id, query.flags, Rcode::FORMERR);
+            Step::Respond
+        } else {
+            let (size, client) = (received.message.len(), received.client.ip());
+            let short_way = read.map_or(ShortWay::None, |read| {
+                batch.answer(read, size, client, tallies, response)
+            });
+            handle::go_on(batch, short_way, || received, response, &mut None, tallies)
+        };
+        match step {
             Step::Respond => {
                 if admission.finish(response, received.now) {
                     outgoing.outbox.push(response, peer, local);

@@ -93,7 +93,7 @@ impl Readers {
         }
         let detail = format!(
             "this server does not know that it is called {host:?}: write 'console {{ host NAME }}' \
-             with that name, give the name to a container, or call the server by its address"
+             with that name, use a local name that points to this host, or call the server by its address"
         );
         Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, detail))
     }
