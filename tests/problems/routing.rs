@@ -204,7 +204,7 @@ fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> 
         let launch = launch.file("lan.hosts", "192.0.2.20 nas.lan\n");
         launch.file("iot.hosts", "192.0.2.21 tv.lan\n")
     })?;
-    await_raised(&site, "config_warnings", "")?;
+    await_raised(&site, "directive_ignored", "hosts")?;
     let output = site.output();
     let mut lines = output.lines();
     ensure!(
@@ -214,5 +214,5 @@ fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> 
     site.rewrite(&corefile("./iot.hosts"))?;
     site.process.signal(Signal::SIGHUP)?;
     site.ports.await_address("tv.lan", [192, 0, 2, 21])?;
-    await_cleared(&site, "config_warnings")
+    await_cleared(&site, "directive_ignored")
 }

@@ -26,14 +26,6 @@ const ADDRESS_LISTS: [&str; 8] = [
     "to",
 ];
 
-/// What a configuration has used so far.
-#[derive(Debug, Default)]
-pub(crate) struct Budget {
-    words: usize,
-    bytes: usize,
-    zones: usize,
-}
-
 impl Sink {
     /// Counts words and their bytes. Returns whether reading may go on.
     pub(crate) fn count_words(&mut self, words: usize, bytes: usize, at: &Position) -> bool {

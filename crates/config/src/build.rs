@@ -11,7 +11,7 @@ use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
 use crate::directive::log;
 use crate::directive::root;
-use crate::env::Env;
+use crate::environment::Env;
 use crate::key;
 use crate::key::Key;
 use crate::key::root_key;

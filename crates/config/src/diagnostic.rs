@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::abbreviate::abbreviate;
-use crate::budget::Budget;
 use crate::position::Position;
 use crate::secrets::Secrets;
 use crate::token::Token;
@@ -91,6 +90,14 @@ enum Kind {
     Parsing,
     /// `Syntax error: …`
     Syntax,
+}
+
+/// The amounts that a configuration has expanded to so far. [`crate::budget`] limits them.
+#[derive(Debug, Default)]
+pub(crate) struct Budget {
+    pub(crate) words: usize,
+    pub(crate) bytes: usize,
+    pub(crate) zones: usize,
 }
 
 // === impl ConfigError ===

@@ -14,7 +14,7 @@ use crate::diagnostic::Ignored;
 use crate::diagnostic::Sink;
 use crate::diagnostic::Warning;
 use crate::digest::digest;
-use crate::env::Env;
+use crate::environment::Env;
 use crate::habits;
 use crate::key::DEFAULT_PORT;
 use crate::misfiled;

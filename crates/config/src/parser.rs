@@ -18,9 +18,9 @@ use std::sync::Arc;
 
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
-use crate::env::Env;
 use crate::env::References;
 use crate::env::expand_all;
+use crate::environment::Env;
 use crate::lexer::lex;
 use crate::parser::stream::Stream;
 use crate::position::Position;

@@ -8,7 +8,7 @@ use portolan_proto::Name;
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Extent;
 use crate::diagnostic::Sink;
-use crate::env::Env;
+use crate::environment::Env;
 use crate::form::Form;
 use crate::form::INTO_BRACES;
 use crate::position::Position;

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::env::{Env, Environment};
+use crate::environment::{Env, Environment};
 
 /// The length of the pieces by which a random secret is found. Messages shorten long words, and
 /// split others at commas or slashes.

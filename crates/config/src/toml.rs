@@ -18,8 +18,8 @@ use toml_parser::lexer::TokenKind;
 
 use crate::diagnostic::Sink;
 use crate::directive::form_of;
-use crate::env::Env;
 use crate::env::References;
+use crate::environment::Env;
 use crate::form::Shape;
 use crate::token::RawBlock;
 use crate::toml::source::Source;

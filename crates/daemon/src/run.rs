@@ -220,7 +220,7 @@ impl Supervisor {
     async fn apply(&mut self, loaded: &Loaded, patience: Duration) -> anyhow::Result<Vec<String>> {
         let config = &loaded.config;
         self.watch_writers(config).await;
-        let zones = self.install(config, patience).await?;
+        let zones = Box::pin(self.install(config, patience)).await?;
         self.digests = Digests {
             current: config.digest.clone(),
             ..Digests::default()

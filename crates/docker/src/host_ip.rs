@@ -149,7 +149,7 @@ pub fn container_bridge(address: IpAddr) -> Option<String> {
 }
 
 /// Docker names the bridge of a network after the first 12 digits of the network's ID, and Podman
-/// numbers its bridges. Other names, such as `br-lan` of OpenWrt, belong to the host.
+/// numbers its bridges. Other names, such as `br-lan`, belong to the host.
 fn is_container_bridge(interface: &str) -> bool {
     let is_id = |id: &str| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit());
     let stem = interface.trim_end_matches(|it: char| it.is_ascii_digit());

@@ -144,6 +144,10 @@ pub(crate) struct Observed {
 
 /// Outcome of an inspection.
 #[derive(Clone, Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every inspection finds its container"
+)]
 pub(crate) enum Inspected {
     /// The container as it is.
     Found(Observed),

@@ -149,7 +149,13 @@ fn read_arguments(
         hosts.files.push(PathBuf::from(DEFAULT_FILE));
     }
     for token in &zones {
-        if !scope.path(&token.text).is_file() {
+        // A hosts file or a zone file is often named after its zone.
+        let is_zone = first.is_some_and(|first| first.text == token.text)
+            || token
+                .text
+                .parse()
+                .is_ok_and(|zone| scope.zones.contains(&zone));
+        if is_zone || !scope.path(&token.text).is_file() {
             continue;
         }
         let word = &token.text;
@@ -157,7 +163,7 @@ fn read_arguments(
             "'{word}' is read as a zone, although a file has this name; write './{word}' for the \
              file, or '{word}.' for the zone"
         );
-        scope.sink.warn(&token.position, message);
+        scope.warn_ignored(token, Extent::Part, message);
     }
     let zones: Vec<Token> = zones.into_iter().cloned().collect();
     hosts.zones = scope.zones_or_own(words, &zones)?;

@@ -6,7 +6,7 @@ use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
 use crate::directive::ServerBlock;
 use crate::directive::publish;
-use crate::env::Env;
+use crate::environment::Env;
 use crate::position::Located;
 
 /// Adds publishers that the environment asks for, unless the configuration has some.

@@ -8,9 +8,9 @@ use toml::de::DeValue;
 
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Sink;
-use crate::env::Env;
 use crate::env::References;
 use crate::env::expand_all;
+use crate::environment::Env;
 use crate::position::Position;
 use crate::token::Token;
 

@@ -176,7 +176,7 @@ impl Gathering<'_> {
             unread: self.witnesses.unread(self.block),
             known,
             is_refused: trace.is_client_refused,
-            forward_failure: outlook.and(trace.error.clone()),
+            forward_failure: outlook.and_then(|_| trace.error.clone()),
             hidden_types: self.block.and_then(|it| split::hidden_types(it, trace)),
             bypassed: split::bypassed(&self.shared.server, self.inquiry, trace),
             is_special: trace.is_special,

@@ -53,7 +53,7 @@ pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)>
                 {
                     None => all.push((upstream, block.stanza(number))),
                     Some(known) if rank(&upstream) > rank(&known.0) => {
-                        *known = (upstream, block.stanza(number))
+                        *known = (upstream, block.stanza(number));
                     }
                     Some(_) => {}
                 }

@@ -24,7 +24,7 @@ use crate::directive::docker_cluster::DockerEndpoint;
 use crate::directive::docker_cluster::parse_ttl;
 use crate::directive::tsig;
 use crate::duration::SignedDuration;
-use crate::env::Env;
+use crate::environment::Env;
 use crate::key::DEFAULT_PORT;
 use crate::position::Located;
 use crate::zone::zones_of;
