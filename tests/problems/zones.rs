@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt as _;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{Signal, free_port, wait_for};
@@ -283,4 +283,68 @@ fn a_zone_that_differs_between_members_for_a_minute_is_a_problem() -> anyhow::Re
     await_raised(&site, "zone_differs", "here and on second")?;
     write(&site, "db", &longer)?;
     await_cleared(&site, "zone_differs")
+}
+
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "signatures expire by the wall clock"
+)]
+fn signatures_that_expire_are_a_problem_for_a_file_and_its_copy() -> anyhow::Result<()> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let (past, soon, later) = (now - 3600, now + 3, now + 3600);
+    let signed = |serial, signatures: &[(&str, u64)]| {
+        let lines = signatures.iter().map(|(rtype, expiration)| {
+            format!("@ RRSIG {rtype} 13 2 60 {expiration} 20200101000000 1 @ AAAA\n")
+        });
+        zone(serial, 4) + "@ DNSKEY 257 3 13 AAAA\n" + &lines.collect::<Vec<_>>().concat()
+    };
+    let text = signed(1, &[("SOA", soon), ("DNSKEY", later)]);
+    let primary = serve(&transfer_to("*"), &[("db", &text)])?;
+    let copy = serve(&secondary_of(&primary.ports.server().to_string(), ""), &[])?;
+    await_raised(&primary, "signatures_expired", "set the clock")?;
+    await_raised(&copy, "signatures_expired", "on its primary")?;
+    write(
+        &primary,
+        "db",
+        &signed(2, &[("SOA", later), ("DNSKEY", past)]),
+    )?;
+    await_raised(&primary, "signatures_expired", "DNSKEY RRset")?;
+    // One valid signature is enough for a validator.
+    let text = signed(3, &[("SOA", past), ("SOA", later), ("DNSKEY", later)]);
+    write(&primary, "db", &text)?;
+    await_cleared(&primary, "signatures_expired")?;
+    await_cleared(&copy, "signatures_expired")
+}
+
+#[test]
+fn the_remedy_for_a_key_that_does_not_sign_makes_it_sign() -> anyhow::Result<()> {
+    if !needs(&["dnssec-keygen", "dnssec-settime"]) {
+        return Ok(());
+    }
+    let key = Key::new("-a 13 -f KSK -P now-9d -A now-9d example.org")?;
+    let name = key.stem.rsplit('/').next().context("no name")?;
+    let directives = format!("{FILE}\ndnssec example.org {{\nkey file {}\n}}", key.stem);
+    let site = serve(&directives, &[("db", &zone(1, 60))])?;
+    for (times, cause, options) in [
+        ("-I now-1d", "has retired", "-I none"),
+        ("-I now-2d -D now-1d", "was deleted", "-I none -D none"),
+        ("-A now+1d", "is not active until", "-A now"),
+    ] {
+        key.set_times(times)?;
+        let command = format!("'dnssec-settime {options} {name}'");
+        let problem = await_raised(&site, "cannot_sign", cause)?;
+        ensure!(
+            problem["remedy"].to_string().contains(&command),
+            "{problem}"
+        );
+        let explained = told(&site, "explain?name=ns.example.org")?.to_string();
+        ensure!(
+            explained.contains(cause) && explained.contains(&command),
+            "{explained}"
+        );
+        key.set_times(options)?;
+        await_cleared(&site, "cannot_sign")?;
+    }
+    Ok(())
 }

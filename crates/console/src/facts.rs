@@ -153,10 +153,15 @@ pub struct SigningFacts {
 }
 
 /// Why a zone cannot be signed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SigningFault {
     /// The times of all keys lie ahead, or behind.
-    NoActiveKey,
+    NoActiveKey {
+        /// A clause that names one key and its state.
+        cause: String,
+        /// A sentence that says how to make that key sign.
+        remedy: String,
+    },
     /// The clock is earlier than the build.
     Clock,
 }

@@ -57,13 +57,12 @@ impl Facts {
 impl ZoneFacts {
     /// Why it cannot be signed, and what to do.
     pub(crate) fn signing_fault(&self) -> Option<(String, String)> {
-        let (why, remedy) = match self.signing.as_ref()?.fault? {
-            SigningFault::NoActiveKey => (
-                "no key is active",
-                "Give a key other times with dnssec-settime.",
-            ),
+        let (why, remedy) = match self.signing.as_ref()?.fault.as_ref()? {
+            SigningFault::NoActiveKey { cause, remedy } => {
+                (format!("no key is active; {cause}"), remedy.as_str())
+            }
             SigningFault::Clock => (
-                "the clock is earlier than the build of this program",
+                "the clock is earlier than the build of this program".to_owned(),
                 "Set the clock of this host.",
             ),
         };

@@ -12,6 +12,7 @@
 mod cache;
 mod canonical;
 pub(crate) mod chain;
+mod inactive;
 mod key;
 mod key_file;
 pub(crate) mod nsec;
@@ -22,6 +23,7 @@ mod timing;
 
 pub use cache::SignatureCache;
 pub use chain::Chained;
+pub use inactive::InactiveKey;
 pub use key::ZoneKey;
 pub use reply::Missing;
 pub use reply::Unsigned;

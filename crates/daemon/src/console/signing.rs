@@ -16,7 +16,10 @@ pub(super) fn facts(zone: &ZoneAtWork) -> Option<SigningFacts> {
         }
     }
     let fault = signer.error().and_then(|error| match error {
-        SignError::NoActiveKey => Some(SigningFault::NoActiveKey),
+        SignError::NoActiveKey => signer.inactive_key().map(|key| SigningFault::NoActiveKey {
+            cause: key.cause.clone(),
+            remedy: key.remedy.clone(),
+        }),
         SignError::Clock => Some(SigningFault::Clock),
         // It fails single signatures, not a zone.
         SignError::Random => None,

@@ -12,6 +12,7 @@ mod made;
 mod metrics;
 mod names;
 mod numbers;
+mod presigned;
 mod problems;
 mod signing;
 mod together;
@@ -191,6 +192,10 @@ impl ZoneOrigins {
                 .map(|it| (it.plugin, it.zones.clone()))
                 .collect(),
         };
+        if is_like_coredns {
+            let report = presigned::report_expiry(shown.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(report));
+        }
         let layers = local.layers.to_vec();
         let names = Names::new(
             Arc::clone(&self.table),

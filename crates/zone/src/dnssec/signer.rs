@@ -12,6 +12,7 @@ use ring::digest::SHA256;
 use super::cache::SignatureCache;
 use super::cache::Signatures;
 use super::canonical::Canonical;
+use super::inactive::InactiveKey;
 use super::key::ZoneKey;
 
 /// Signs the RRsets of one zone. Immutable: when a time of a key comes, there is another.
@@ -30,6 +31,8 @@ pub struct Signer {
     validity: u32,
     /// Why it cannot sign.
     error: Option<SignError>,
+    /// The best key to bring into use, if none is active.
+    inactive_key: Option<InactiveKey>,
     /// A digest of all that makes the signed zone differ from the unsigned one.
     digest: u64,
     /// Is told how many signatures were made.
@@ -107,6 +110,15 @@ impl Signer {
         } else {
             for_keys.keys.is_empty().then_some(SignError::NoActiveKey)
         };
+        // The DS record of the parent most likely points to the key-signing key that signed last.
+        let inactive_key = keys
+            .iter()
+            .filter(|_| error == Some(SignError::NoActiveKey))
+            .max_by_key(|key| {
+                let activated = key.timing.active.from.filter(|from| *from <= now);
+                (key.is_entry_point, activated)
+            })
+            .map(|key| InactiveKey::new(key, now));
         let for_parent = if policy.has_cds {
             &for_keys.keys[..]
         } else {
@@ -135,6 +147,7 @@ impl Signer {
             apex_sets,
             validity,
             error,
+            inactive_key,
             digest: digest(&octets),
             count,
         }
@@ -144,6 +157,11 @@ impl Signer {
     /// same keys have the same at the same time.
     pub fn digest(&self) -> u64 {
         self.digest
+    }
+
+    /// Returns the best key to bring into use, if the error is [`SignError::NoActiveKey`].
+    pub fn inactive_key(&self) -> Option<&InactiveKey> {
+        self.inactive_key.as_ref()
     }
 
     /// Why it cannot sign.
@@ -223,7 +241,7 @@ impl Signer {
 
 impl PartialEq for Signer {
     fn eq(&self, other: &Self) -> bool {
-        self.digest == other.digest
+        self.digest == other.digest && self.inactive_key == other.inactive_key
     }
 }
 

@@ -1,12 +1,13 @@
 //! The problems of signing zones, and of merging them with local names.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_problems::{Kind, Problem};
-use portolan_proto::Name;
-use portolan_zone::dnssec::SignError;
+use portolan_proto::{Name, Rtype};
+use portolan_zone::dnssec::{InactiveKey, SignError};
 
 pub(super) const CANNOT_SIGN: Kind = Kind::critical("cannot_sign");
+pub(super) const SIGNATURES_EXPIRED: Kind = Kind::critical("signatures_expired");
 pub(super) const BAD_DNSSEC_KEY: Kind = Kind::warning("bad_dnssec_key");
 pub(super) const ZONE_DIFFERS: Kind = Kind::warning("zone_differs");
 pub(super) const NAME_HIDDEN: Kind = Kind::notice("name_hidden");
@@ -17,18 +18,45 @@ pub(super) const DNSSEC_KEY_EXPOSED: Kind = Kind::info("dnssec_key_exposed");
 const VERSION_LIFETIME: Duration = Duration::from_secs(30);
 
 /// Describes a zone for which no signatures can be made.
-pub(super) fn cannot_sign(apex: &Name, error: SignError) -> Problem {
+pub(super) fn cannot_sign(apex: &Name, error: SignError, key: Option<&InactiveKey>) -> Problem {
+    let remedy = match (error, key) {
+        (SignError::NoActiveKey, Some(key)) => key.remedy.as_str(),
+        (SignError::NoActiveKey, None) => "Add a key for the zone.",
+        (SignError::Clock, _) => "Set the clock of this host.",
+        (SignError::Random, _) => "Allow the server to use the getrandom system call.",
+    };
+    let cause = key.map_or_else(String::new, |key| format!("; {}", key.cause));
     unsigned(apex)
         .with_detail(format!(
-            "Resolvers that ask for signatures get SERVFAIL, because {error}."
+            "Resolvers that ask for signatures get SERVFAIL, because {error}{cause}."
         ))
-        .with_remedy(match error {
-            SignError::NoActiveKey => {
-                "Activate a key with dnssec-settime, or add a key for the zone."
-            }
-            SignError::Clock => "Set the clock of this host.",
-            SignError::Random => "Allow the server to use the getrandom system call.",
-        })
+        .with_remedy(remedy)
+}
+
+/// Describes a zone that was signed elsewhere, and whose signatures of `rtype` expired at `time`.
+pub(super) fn signatures_expired(
+    apex: &Name,
+    rtype: Rtype,
+    time: u32,
+    plugin: &'static str,
+) -> Problem {
+    let zone = subject(apex);
+    let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.into()));
+    let action = match plugin {
+        "secondary" => "Sign the zone again on its primary, with a higher serial.",
+        _ => "Sign the zone again, and replace its file.",
+    };
+    let title = format!("The signatures of the zone {zone} have expired.");
+    Problem::new(SIGNATURES_EXPIRED, zone, title)
+        .with_detail(format!(
+            "By this host's clock, the last signature of its {rtype} RRset expired at {time}. \
+             Resolvers that validate the zone answer SERVFAIL."
+        ))
+        .with_remedy(format!(
+            "{action} If that time has not come yet, set the clock of this host instead."
+        ))
+        .with_plugin(plugin)
+        .with_zone(apex)
 }
 
 /// Describes a zone that is to be signed here, but already has signatures.

@@ -81,7 +81,10 @@ impl Signers {
             now,
         );
         match signer.error() {
-            Some(error) => self.raise(apex, problems::cannot_sign(apex, error), &error.to_string()),
+            Some(error) => {
+                let problem = problems::cannot_sign(apex, error, signer.inactive_key());
+                self.raise(apex, problem, &error.to_string());
+            }
             None => self.clear_problem(apex),
         }
         Some(Arc::new(signer))

@@ -1,0 +1,48 @@
+//! Reports zones that were signed elsewhere and whose signatures have expired.
+
+use std::time::Duration;
+
+use portolan_problems::{MAX_PER_KIND, Reporter};
+use portolan_proto::Rtype;
+use portolan_zone::{Zone, is_newer};
+
+use super::problems;
+use crate::dnssec::now;
+use crate::zones_at_work::ZonesAtWork;
+
+/// How often the signatures are checked. A timer for their expiry would miss a change of the clock.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Keeps a problem raised for each zone with expired signatures, until the future is dropped.
+pub(super) async fn report_expiry(zones: ZonesAtWork) {
+    let reporter = Reporter::new();
+    loop {
+        report(&reporter, &zones, now());
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+fn report(reporter: &Reporter, zones: &ZonesAtWork, now: u32) {
+    let served = zones.served.now();
+    let expired = served.iter().filter_map(|(apex, zone)| {
+        let zone = zone.ok()?;
+        let mut types = [Rtype::SOA, Rtype::DNSKEY].into_iter();
+        let (rtype, time) = types.find_map(|it| Some((it, expired_at(zone, it, now)?)))?;
+        let plugin = zones.around(apex)?.plugin;
+        Some(problems::signatures_expired(apex, rtype, time, plugin))
+    });
+    reporter.replace(problems::SIGNATURES_EXPIRED, expired.take(MAX_PER_KIND));
+}
+
+/// Returns when the last signature of an RRset at the apex expired, if all of them have.
+fn expired_at(zone: &Zone, rtype: Rtype, now: u32) -> Option<u32> {
+    let signatures = zone.rrset(zone.apex(), Rtype::RRSIG)?.rdata();
+    let expirations = signatures.filter_map(|rdata| {
+        // RFC 4034 §3.1: type covered, algorithm, labels, original TTL, expiration.
+        let [high, low, _, _, _, _, _, _, expiration @ ..] = *rdata.first_chunk::<12>()?;
+        (Rtype(u16::from_be_bytes([high, low])) == rtype).then_some(u32::from_be_bytes(expiration))
+    });
+    // RFC 4034 §3.1.5: the times are compared with serial number arithmetic.
+    let last = expirations.reduce(|a, b| if is_newer(a, b) { a } else { b })?;
+    is_newer(now, last).then_some(last)
+}
