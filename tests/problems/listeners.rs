@@ -10,6 +10,7 @@ use portolan_testkit::netns::{self, Namespace};
 use portolan_testkit::process::{Launch, Signal, free_port};
 use portolan_testkit::tls::{Authority, Identity, Validity};
 
+use super::files::await_healthy;
 use super::forward::{corefile, reload};
 use super::{await_cleared, await_raised};
 use crate::cli::site::Site;
@@ -127,6 +128,35 @@ fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::R
     site.rewrite(&encrypted(port, "typo.pem"))?;
     site.process.signal(Signal::SIGUSR1)?;
     site.await_count("the old configuration stays", 1)
+}
+
+#[test]
+fn a_certificate_without_its_chain_is_mentioned_but_healthy() -> anyhow::Result<()> {
+    let (known, unknown) = (Authority::new()?, Authority::new()?);
+    let leaf = unknown.issue(&[NAME], Validity::Current)?;
+    let site = Site::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
+        launch
+            .env("SSL_CERT_FILE", "roots.pem")
+            .file("roots.pem", known.pem())
+            .file("cert.pem", &leaf.certificate)
+            .file("key.pem", &leaf.key)
+    })?;
+    let with_chain = Identity {
+        certificate: format!("{}{}", leaf.certificate, unknown.pem()),
+        key: leaf.key.clone(),
+    };
+    for complete in [
+        with_chain,
+        known.issue(&[NAME], Validity::Current)?,
+        Identity::self_signed(&[NAME])?,
+    ] {
+        install(&site, &leaf)?;
+        await_raised(&site, "certificate_untrusted", "full chain")?;
+        await_healthy(&site)?;
+        install(&site, &complete)?;
+        await_cleared(&site, "certificate_untrusted")?;
+    }
+    Ok(())
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::time::Duration;
 use std::time::SystemTime;
 
@@ -27,6 +28,10 @@ pub struct Certificate {
     pub(crate) addresses: Vec<IpAddr>,
     /// When it is valid.
     pub(crate) validity: Range<SystemTime>,
+    /// Whether its issuer is its subject.
+    pub(crate) is_self_issued: bool,
+    /// Whether the authorities of the system reject it, once that has been checked.
+    pub(crate) is_untrusted: OnceLock<bool>,
 }
 
 /// A certificate as it was read, or why it was not, with what its origin calls it.
@@ -64,6 +69,8 @@ impl Certificate {
             names,
             addresses,
             validity: validity.not_before.to_system_time()..validity.not_after.to_system_time(),
+            is_self_issued: fields.issuer() == fields.subject(),
+            is_untrusted: OnceLock::new(),
         })
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 use std::time::SystemTime;
 
 use humantime::format_rfc3339_seconds;
+use portolan_transport::system_authorities;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::SignatureAlgorithm;
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -79,6 +80,19 @@ impl Flaw {
             is_late.then_some(Self::Expiring(validity.end))
         }
     }
+}
+
+/// Returns whether a certificate is [untrusted](Flaw::Untrusted) and has no chain, although
+/// another certificate has signed it. Blocks the first time.
+pub(crate) fn may_lack_intermediate(certificate: &Certificate, now: SystemTime) -> bool {
+    let is_untrusted = || {
+        let authorities = system_authorities().ok().flatten();
+        authorities.is_some_and(|authorities| !is_trusted(certificate, &authorities, now))
+    };
+    certificate.key.cert.len() == 1
+        && !certificate.is_self_issued
+        && certificate.validity.contains(&now)
+        && *certificate.is_untrusted.get_or_init(is_untrusted)
 }
 
 /// Whether the chain of a certificate leads to one of the authorities.

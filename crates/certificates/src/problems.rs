@@ -11,6 +11,7 @@ pub(crate) const BAD_CERTIFICATE_FILE: Kind = Kind::warning("bad_certificate_fil
 pub(crate) const CERTIFICATE_EXPIRED: Kind = Kind::warning("certificate_expired");
 pub(crate) const CERTIFICATE_NOT_YET_VALID: Kind = Kind::warning("certificate_not_yet_valid");
 pub(crate) const CERTIFICATE_EXPIRING: Kind = Kind::info("certificate_expiring");
+pub(crate) const CERTIFICATE_UNTRUSTED: Kind = Kind::info("certificate_untrusted");
 
 /// An origin cannot be loaded. `is_empty` says that it has not supplied any certificate.
 pub(crate) fn unloadable(origin: &Origin, is_empty: bool, error: &LoadError) -> Problem {
@@ -65,6 +66,22 @@ pub(crate) fn untimely(name: &str, flaw: Flaw) -> Problem {
     .with_detail(format!("It {flaw}."))
     .with_remedy(remedy)
     .with_plugin("tls")
+}
+
+/// A certificate has no chain, and no authority of the system has signed it. That is correct for
+/// a private authority without intermediates, which cannot be told from a missing chain.
+pub(crate) fn untrusted(name: &str) -> Problem {
+    let title = format!("The certificate of {name} may lack its intermediate certificate.");
+    Problem::new(CERTIFICATE_UNTRUSTED, name, title)
+        .with_detail(
+            "It is sent without a chain, and no authority of this system has signed it. Clients \
+             refuse it unless they know its issuer.",
+        )
+        .with_remedy(
+            "Name the file with the full chain, such as fullchain.pem. Nothing needs to be done \
+             if a private authority that your clients trust has signed it directly.",
+        )
+        .with_plugin("tls")
 }
 
 fn remedy(origin: &Origin, error: &LoadError) -> &'static str {

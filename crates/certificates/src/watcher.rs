@@ -33,6 +33,7 @@ use crate::KeyFile;
 use crate::LoadError;
 use crate::Origin;
 use crate::Store;
+use crate::flaw::may_lack_intermediate;
 use crate::problems;
 
 /// Follows stores for as long as somebody uses them. A store outlives a reload, by which time
@@ -212,6 +213,12 @@ impl Watcher {
             self.reporter
                 .retain(kind, |name| raised.contains(&(kind, name)));
         }
+        let untrusted = certificates
+            .iter()
+            .filter(|(_, certificate)| may_lack_intermediate(certificate, now))
+            .map(|(name, _)| problems::untrusted(name));
+        self.reporter
+            .replace(problems::CERTIFICATE_UNTRUSTED, untrusted);
     }
 
     /// The stores that are in use.
