@@ -7,11 +7,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{Signal, wait_for};
+use portolan_testkit::process::{Launch, Signal, wait_for};
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
+use crate::cli::site::{BINARY, Ports, Site};
 use crate::console::lists::told;
 use crate::support::{needs, needs_root};
 
@@ -263,4 +263,109 @@ fn a_weights_file_that_breaks_is_a_problem() -> anyhow::Result<()> {
     await_raised(&site, "bad_weights_file", "Make the file readable")?;
     write(&site, "weights", weights)?;
     await_cleared(&site, "bad_weights_file")
+}
+
+#[test]
+fn routers_at_the_top_level_are_a_notice_unless_they_are_anchors() -> anyhow::Result<()> {
+    let nas = "nas:\n    rule: Host(`nas.example.org`)\n";
+    let (indented, toml) = (
+        format!("http:\nrouters:\n  {nas}"),
+        "[routers.tv]\nrule = 'Host(`tv.example.org`)'\n",
+    );
+    let site = serve(
+        TRAEFIK,
+        &[
+            ("routers/nas.yml", &indented),
+            ("routers/tv.toml", toml),
+            ("env", ""),
+        ],
+    )?;
+    await_raised(&site, "bad_traefik_routers", "routers/tv.toml")?;
+    write(
+        &site,
+        "routers/tv.toml",
+        &toml.replace("[routers", "[http.routers"),
+    )?;
+    let problem = await_raised(&site, "bad_traefik_routers", "routers/nas.yml")?;
+    ensure!(
+        problem["remedy"].to_string().contains("indent 'routers:'"),
+        "{problem}"
+    );
+    write(
+        &site,
+        "routers/nas.yml",
+        &format!("http:\n  routers:\n{nas}"),
+    )?;
+    await_raised(&site, "bad_traefik_routers", "\"nas\" is at the top level")?;
+    let anchored =
+        "base: &base\n  rule: Host(`nas.example.org`)\nhttp:\n  routers:\n    nas: *base\n";
+    write(&site, "routers/nas.yml", anchored)?;
+    await_cleared(&site, "bad_traefik_routers")
+}
+
+#[test]
+fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<()> {
+    if !needs_root() || !needs(&["unshare", "nsenter", "mount", "umount"]) {
+        return Ok(());
+    }
+    let ports = Ports::choose();
+    let directives = format!(
+        "hosts lists {{\nreload 100ms\nfallthrough\n}}\nfile db example.net {{\nreload 100ms\n}}\n{TRAEFIK}"
+    );
+    let (corefile, router) = (
+        ports.fill(&corefile(&directives)),
+        router("Host(`tv.example.org`)"),
+    );
+    let files = [
+        ("lists/lan", HOST),
+        (
+            "db",
+            "$TTL 60\n@ SOA ns host 1 3600 60 3600 60\n@ NS ns\nns A 192.0.2.1\n",
+        ),
+        ("routers/tv.yml", &router),
+        ("conf", &corefile),
+    ];
+    let names = files.map(|(name, _)| name).join(" ");
+    let script =
+        format!(r#"for f in {names}; do mount --bind host/$f $f; done; exec "$0" -conf conf"#);
+    let launch =
+        Launch::new("/usr/bin/unshare").args(["--mount", "/bin/sh", "-ec", &script, BINARY]);
+    let launch = files.iter().fold(launch, |launch, (name, text)| {
+        launch.file(name, "").file(&format!("host/{name}"), text)
+    });
+    let process = launch.file("lists/plain", "").file("env", "").start()?;
+    process.wait_for_line("Portolan-")?;
+    let site = Site { ports, process };
+
+    // Neither a rename without a mount nor an edit in place is a problem.
+    write(&site, "lists/plain", "192.0.2.2 plain.example.org\n")?;
+    fs::write(
+        site.process.directory().join("host/lists/lan"),
+        "192.0.2.3 nas.example.org\n",
+    )?;
+    ports.await_address("plain.example.org", [192, 0, 2, 2])?;
+    ports.await_address("nas.example.org", [192, 0, 2, 3])?;
+    await_healthy(&site)?;
+
+    for (name, text) in files {
+        write(&site, &format!("host/{name}"), text)?;
+    }
+    for (name, _) in files {
+        await_raised(&site, "stale_mount", &format!("{name} has been replaced"))?;
+    }
+    let script =
+        format!(r#"cd "$0"; for f in {names}; do umount -l $f; mount --bind host/$f $f; done"#);
+    let remounted = Command::new("nsenter")
+        .args([
+            "--mount",
+            "--target",
+            &site.process.pid().to_string(),
+            "/bin/sh",
+            "-ec",
+            &script,
+        ])
+        .arg(site.process.directory())
+        .status()?;
+    ensure!(remounted.success());
+    await_cleared(&site, "stale_mount")
 }

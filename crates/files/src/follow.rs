@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::blocking::blocking;
+use crate::mounts::is_stale_mount;
 use crate::paths;
 use crate::paths::Listing;
 use crate::points::Points;
@@ -51,6 +52,8 @@ pub(crate) struct Follower {
     has_unread_siblings: bool,
     /// The subdirectories that the last look found.
     directories: BTreeSet<PathBuf>,
+    /// The files that the last look found to be mounts of a replaced file.
+    stale_mounts: Vec<Arc<str>>,
     reporter: Reporter,
 }
 
@@ -88,6 +91,7 @@ impl Follower {
             target: Arc::new(target),
             has_unread_siblings: false,
             directories: BTreeSet::new(),
+            stale_mounts: Vec::new(),
             reporter: Reporter::new(),
         }
     }
@@ -139,6 +143,9 @@ impl Follower {
             &faults,
             self.has_unread_siblings,
         );
+        let stale = self.stale_mounts.iter();
+        let stale = stale.map(|path| problems::stale_mount(path).with_plugin(self.target.plugin));
+        self.reporter.replace(problems::STALE_MOUNT, stale);
     }
 
     /// Watches what the last look depended on.
@@ -207,17 +214,20 @@ impl Follower {
     /// Lists what the paths stand for, and what to watch for that.
     async fn survey(&mut self) -> Result<Vec<Listing>, Stopped> {
         let target = Arc::clone(&self.target);
-        let (listings, points, has_unread_siblings) = blocking(move || {
+        let (listings, points, has_unread_siblings, stale) = blocking(move || {
             let mut points = Points::default();
             let listings = target.paths.iter().map(|path| {
                 let listing = paths::list(path, &target.selection);
                 points.follow(path, &listing);
                 listing
             });
-            (listings.collect(), points, has_unread_siblings(&target))
+            let listings: Vec<_> = listings.collect();
+            let stale = stale_mounts(&listings);
+            (listings, points, has_unread_siblings(&target), stale)
         })
         .await?;
         (self.points, self.has_unread_siblings) = (points, has_unread_siblings);
+        self.stale_mounts = stale;
         Ok(listings)
     }
 
@@ -274,6 +284,16 @@ fn has_unread_siblings(target: &Target) -> bool {
         let is_configured = |path: &str| target.paths.iter().any(|it| it == path);
         !is_configured(directory) && found.iter().any(|file| !is_configured(&file.path))
     })
+}
+
+/// Returns the listed files that are mounts of a replaced file. Blocks.
+fn stale_mounts(listings: &[Listing]) -> Vec<Arc<str>> {
+    let files = listings.iter().flat_map(|listing| match listing {
+        Listing::Files { found, .. } => found.as_slice(),
+        Listing::Missing | Listing::Unreadable(_) => &[],
+    });
+    let stale = files.filter(|file| is_stale_mount(Path::new(&*file.path)));
+    stale.map(|file| Arc::clone(&file.path)).collect()
 }
 
 /// Starts a task, which ends when it is cancelled.

@@ -21,6 +21,8 @@ pub(crate) const FILE_MISSING: Kind = Kind::warning("file_missing");
 pub(crate) const FILE_UNREADABLE: Kind = Kind::warning("file_unreadable");
 pub(crate) const FILE_TOO_LARGE: Kind = Kind::warning("file_too_large");
 pub(crate) const FILE_LOADING: Kind = Kind::warning("file_loading");
+/// The kind of [`stale_mount`].
+pub const STALE_MOUNT: Kind = Kind::warning("stale_mount");
 pub(crate) const BAD_TRAEFIK_FILE: Kind = Kind::warning("bad_traefik_file");
 pub(crate) const BAD_ZONE_FILE: Kind = Kind::warning("bad_zone_file");
 pub(crate) const BAD_HOSTS_LINES: Kind = Kind::notice("bad_hosts_lines");
@@ -138,6 +140,21 @@ pub(crate) fn with_restart(target: &Target, mut remedy: String) -> String {
         );
     }
     remedy
+}
+
+/// Describes a file that is mounted on its own, and whose source has been replaced.
+pub fn stale_mount(path: &str) -> Problem {
+    let title =
+        format!("The file that is mounted at {path} has been replaced or deleted on the host.");
+    Problem::new(STALE_MOUNT, path, title)
+        .with_detail(
+            "A mount of a single file keeps the old file when an editor saves a new one, so the \
+             server still reads the old content.",
+        )
+        .with_remedy(
+            "Mount the directory instead of the file, and restart the container with the new \
+             mount. A restart alone helps only until the next edit.",
+        )
 }
 
 /// Raises the problem that the operating system does not report changes.

@@ -4,6 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use nix::unistd::Uid;
+use portolan_files::{STALE_MOUNT, is_stale_mount, stale_mount};
 use tokio::time::Instant;
 
 use super::{Supervisor, problems};
@@ -25,6 +26,7 @@ impl Supervisor {
         self.write_pid_file();
         self.open_command_socket();
         self.check_log();
+        self.check_mount();
         self.check_configuration_file().await;
         (start.elapsed() * IDLE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
     }
@@ -94,6 +96,13 @@ impl Supervisor {
         if std::mem::replace(&mut self.dropped_lines, dropped) < dropped {
             self.problems.raise(problems::log_stalled(dropped));
         }
+    }
+
+    fn check_mount(&self) {
+        let stale = self.origin.path().filter(|path| is_stale_mount(path));
+        // The configuration can affect the answer for any name.
+        let problem = stale.map(|path| stale_mount(&path.to_string_lossy()).with_zone(&"."));
+        self.problems.replace(STALE_MOUNT, problem);
     }
 
     /// Compares the configuration on disk, with its imports, to the one in effect.

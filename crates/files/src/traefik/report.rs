@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::MAX_NAMES;
 use super::PLUGIN;
-use super::routers::{FileError, Parsed};
+use super::routers::{FileError, Parsed, RouterError};
 use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
 
 /// The problems of the content of all files.
@@ -176,7 +176,10 @@ fn bad_routers(path: &str, parsed: &Parsed) -> Option<Problem> {
         Some(bad) => (
             &bad.router,
             bad.error.to_string(),
-            "Correct the rule of the router.".to_owned(),
+            match bad.error {
+                RouterError::TopLevel(_) => "Put the router below http.routers or tcp.routers. In YAML, indent 'routers:' below 'http:', and the router below that.",
+                RouterError::Rule(_) | RouterError::Name(_) => "Correct the rule of the router.",
+            }.to_owned(),
         ),
         None => {
             let (gap, routers) = parsed.lacking.first_key_value()?;

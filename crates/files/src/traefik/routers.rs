@@ -61,6 +61,9 @@ pub(crate) enum RouterError {
     /// One of its names is none; the others count.
     #[error("bad name: {0}")]
     Name(BadName),
+    /// It is outside the sections that Traefik reads.
+    #[error("the key {0:?} is at the top level, where Traefik does not look for routers")]
+    TopLevel(String),
 }
 
 /// Why a file says nothing.
@@ -112,6 +115,7 @@ pub(crate) fn parse_for(
         parsed: Parsed::default(),
         gaps: &rendered.gaps,
         seen: HashSet::new(),
+        rules: HashSet::new(),
         sought,
     };
     for gap in rendered.gaps.iter() {
@@ -136,6 +140,8 @@ struct Reader<'g> {
     gaps: &'g Gaps,
     /// The names so far.
     seen: HashSet<Name>,
+    /// The rules so far.
+    rules: HashSet<String>,
     /// The name that is looked for, if one is.
     sought: Option<&'g Name>,
 }
@@ -145,6 +151,7 @@ struct Reader<'g> {
 impl Reader<'_> {
     /// Takes a router.
     fn router(&mut self, router: &str, rule: &str) {
+        self.rules.insert(rule.to_owned());
         if let Some(gap) = self.gaps.first_in(rule) {
             let routers = match gap {
                 Gap::Unset(variable) => self.parsed.missing.entry(short(variable)),
@@ -181,6 +188,13 @@ impl Reader<'_> {
         }
     }
 
+    /// Reports a router that is at or below the top-level `key`, unless it serves as a YAML anchor.
+    fn misplaced(&mut self, key: &str, router: &str, rule: &str) {
+        if !key.starts_with("x-") && !key.starts_with('.') && !self.rules.contains(rule) {
+            self.report(router, RouterError::TopLevel(short(key)));
+        }
+    }
+
     /// Counts what is wrong, and keeps it if it is among the first.
     fn report(&mut self, router: &str, error: RouterError) {
         self.parsed.bad_count += 1;
@@ -210,6 +224,19 @@ fn read_yaml(document: &Document<'_>, reader: &mut Reader<'_>) -> Result<(), Too
             }
         }
     }
+    // This is only a hint, so it must not fail a file that is close to the limit of complexity.
+    let rule_of = |router| document.text(document.value(router, "rule").ok()??);
+    for (key, value) in document.entries(root).unwrap_or_default() {
+        let routers = match is_routers_key(key) {
+            true => document.entries(value).unwrap_or_default(),
+            false => vec![(key, value)],
+        };
+        for (name, router) in routers {
+            if let Some(rule) = rule_of(router) {
+                reader.misplaced(key, name, rule);
+            }
+        }
+    }
     Ok(())
 }
 
@@ -228,15 +255,33 @@ fn read_toml(text: &str, reader: &mut Reader<'_>) -> Result<(), FileError> {
         let section = member(&root, section).and_then(toml::Value::as_table);
         let routers = section.and_then(|section| member(section, "routers")?.as_table());
         for (name, router) in routers.into_iter().flatten() {
-            let rule = router
-                .as_table()
-                .and_then(|router| member(router, "rule")?.as_str());
-            if let Some(rule) = rule {
+            if let Some(rule) = toml_rule(router) {
                 reader.router(name, rule);
             }
         }
     }
+    for (key, value) in &root {
+        let routers = match value.as_table().filter(|_| is_routers_key(key)) {
+            Some(routers) => routers.iter().collect(),
+            None => vec![(key, value)],
+        };
+        for (name, router) in routers {
+            if let Some(rule) = toml_rule(router) {
+                reader.misplaced(key, name, rule);
+            }
+        }
+    }
     Ok(())
+}
+
+fn toml_rule(router: &toml::Value) -> Option<&str> {
+    member(router.as_table()?, "rule")?.as_str()
+}
+
+/// Returns whether a key is `routers`, or a dotted form such as `http.routers`.
+fn is_routers_key(key: &str) -> bool {
+    let last = key.rsplit('.').next();
+    last.is_some_and(|last| last.eq_ignore_ascii_case("routers"))
 }
 
 /// The value of a key, whatever its case: Traefik has it so.

@@ -72,7 +72,13 @@ Host(`h.example`)
         found.sort_unstable();
         let expected: Vec<String> = ('a'..='i').map(|c| format!("{c}.example.")).collect();
         assert_eq!(found, expected, "{path}");
-        assert_eq!(parsed.bad_count, 0, "{path}: {parsed:?}");
+        // Only the YAML text has a router at the top level.
+        let misplaced = (text == yaml).then(|| BadRouter {
+            router: "r".to_owned(),
+            error: RouterError::TopLevel("routers".to_owned()),
+        });
+        assert_eq!(parsed.bad_routers, misplaced.as_slice(), "{path}");
+        assert_eq!(parsed.bad_count, parsed.bad_routers.len(), "{path}");
     }
 }
 
