@@ -1,10 +1,12 @@
 //! Builds the rate limiter of a listener from the `rrl` directives of its server blocks.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::{Rrl, ServerBlock};
 use portolan_forward::Clients;
+use portolan_proto::Name;
 use portolan_server::{RateLimiter, RateLimits};
 
 use crate::parts::Parts;
@@ -25,10 +27,11 @@ pub(super) fn limiter(blocks: &[&ServerBlock], parts: &Parts) -> Arc<RateLimiter
     // A directive does not reach into the zones of another server block.
     if !zones.is_empty() {
         for block in blocks {
-            let own = || block.rrl.iter().flat_map(|directive| &directive.zones);
-            let others = block
-                .zones()
-                .filter(|zone| !own().any(|it| zone.is_within(it)));
+            let own: HashSet<&Name> = block.rrl.iter().flat_map(|it| &it.zones).collect();
+            let others = block.zones().filter(|zone| {
+                let mut enclosing = std::iter::successors(Some((*zone).clone()), Name::parent);
+                !enclosing.any(|it| own.contains(&it))
+            });
             zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
         }
     }
