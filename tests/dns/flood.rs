@@ -65,8 +65,9 @@ const OPEN_FILES: u64 = 1_500;
 /// that a program may have.
 const ANONYMOUS_KIB: u64 = 30_000_000 / 1024;
 
-/// Most that it may have taken at any time, in a build that is not optimized.
-const PEAK_KIB: u64 = 64_000_000 / 1024;
+/// The most that a burst may add to the peak, in KiB. The peak at the start is left out, because
+/// it consists of the code of the debug build.
+const BURST_KIB: u64 = 20_000_000 / 1024;
 
 #[test]
 fn a_flood_of_names_leaves_memory_bounded_and_popular_names_kept() -> anyhow::Result<()> {
@@ -126,6 +127,7 @@ fn a_flood_of_names_leaves_memory_bounded_and_popular_names_kept() -> anyhow::Re
 #[test]
 fn large_answers_at_once_leave_memory_bounded_and_are_all_answered() -> anyhow::Result<()> {
     let (_upstream, server) = start()?;
+    let before = server.process().peak_kib()?;
     let mut connections = burst_connections(server.addr())?;
     for (number, connection) in connections.iter_mut().enumerate() {
         ask(connection, &format!("n{number}.burst.test"))?;
@@ -140,9 +142,9 @@ fn large_answers_at_once_leave_memory_bounded_and_are_all_answered() -> anyhow::
     for connection in &mut connections {
         read_large(connection)?;
     }
-    let peak = server.process().peak_kib()?;
-    eprintln!("{} answers at once: {peak} KiB at most", connections.len());
-    ensure!(peak < PEAK_KIB, "{peak} KiB at most");
+    let added = server.process().peak_kib()? - before;
+    eprintln!("{} answers at once: {added} KiB more", connections.len());
+    ensure!(added < BURST_KIB, "{added} KiB more");
     Ok(())
 }
 
