@@ -63,7 +63,7 @@ impl AllowedReaders {
         }));
     }
 
-    /// Who may read, for whoever serves. `server` has the names that may lead to it.
+    /// Returns the checks for the admin endpoints. `server` has the names that may lead to it.
     pub(crate) fn readers(&self, server: &Arc<Server>) -> Readers {
         let (networks, names, token) = (self.clone(), self.clone(), self.clone());
         let (acls, server) = (self.clone(), Arc::clone(server));

@@ -173,7 +173,7 @@ fn remedy(error: &io::Error) -> &'static str {
 }
 
 /// How long a writer has to close a file. One that takes longer is assumed to keep the file open
-/// for good, and is not waited for again until it has closed it.
+/// permanently, and is not waited for again until it has closed it.
 const WRITER_PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long changes have to cease before a look: a writer writes in several

@@ -9,7 +9,7 @@ use crate::ListenAddr;
 const LISTENER_FAILED: Kind = Kind::critical("listener_failed");
 pub(crate) const SOCKET_OPTIONS_PENDING: Kind = Kind::notice("socket_options_pending");
 
-/// A part of a listener, such as `TCP`, has stopped for good.
+/// A part of a listener, such as `TCP`, has stopped permanently.
 pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -> Problem {
     let label = addr.label();
     let title = format!("Cannot start {part} on {label}.");
