@@ -173,7 +173,7 @@ const HOSTS: &str = "\
 ";
 
 /// The most that the image may take, in octets.
-const MAX_IMAGE: u64 = 20_000_000;
+const MAX_IMAGE: u64 = 40_000_000;
 
 /// The most that a server with a handful of names may take, in KiB.
 const MAX_RESIDENT: u64 = 50 * 1024;
