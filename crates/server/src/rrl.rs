@@ -2,7 +2,7 @@
 //!
 //! The source address of a UDP query can be forged, so a server that answers without limit floods
 //! whichever victim an attacker names. Similar responses to one network are therefore limited.
-//! Real clients get through with a truncated reply and TCP, or with a [cookie](cookie).
+//! Real clients get through with a truncated reply and TCP, or with a [cookie].
 //!
 //! Local clients never reach this module beyond [`RateLimiter::is_remote`].
 

@@ -30,7 +30,7 @@ impl InactiveKey {
             (None, None, None) => "has no Activate time".to_owned(),
         };
         // A key that is brought back must lose both of its end times, or it soon stops again.
-        let has_ended = passed(deletion).or(passed(active.until)).is_some();
+        let has_ended = passed(deletion).or_else(|| passed(active.until)).is_some();
         let options = [
             passed(active.from).is_none().then_some("-A now"),
             (has_ended && active.until.is_some()).then_some("-I none"),
