@@ -24,6 +24,8 @@ pub struct Zones {
     by_apex: BTreeMap<Name, Result<Arc<Zone>, Absence>>,
     /// Why the latest text of a zone was not taken.
     mistakes: BTreeMap<Name, String>,
+    /// The serials in the zones' files, which may be lower than those of the zones.
+    file_serials: BTreeMap<Name, u32>,
 }
 
 // === impl Zones ===
@@ -50,6 +52,16 @@ impl Zones {
     /// Why the latest text of a zone was not taken.
     pub fn mistake(&self, apex: &Name) -> Option<&str> {
         self.mistakes.get(apex).map(String::as_str)
+    }
+
+    /// Records the serial that is written in the file of a zone.
+    pub fn set_file_serial(&mut self, apex: Name, serial: u32) {
+        self.file_serials.insert(apex, serial);
+    }
+
+    /// Returns the serial that is written in the file of a zone, if it has a file.
+    pub fn file_serial(&self, apex: &Name) -> Option<u32> {
+        self.file_serials.get(apex).copied()
     }
 
     /// Serves an apex no more.
