@@ -12,6 +12,8 @@ use crate::support::portolan;
 const EVERYTHING: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCRoute DNSEndpoint Node
     ttl 30; negative_ttl 5; apex dns.one; secondary dns.two; kubeconfig kubeconfig test
     namespaces prod; ingressClasses a b; gatewayClasses c d; gateways prod/e f
+    gateway_namespaces infra; gateway_labels a=b; service_types LoadBalancer NodePort
+    annotation_prefix a.example.org/ b.example.org/
     serviceLabelSelectors \"tier in (a, b)\" !tier,!off; labels a!=b,!c; annotations !d
     nodeAddressType ExternalIP; target 192.0.2.9; address_hold 1m; linger 1s; fallthrough x.example.org";
 
@@ -54,6 +56,13 @@ fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
         ("target 192.0.2.300", "3:8", "write an IP address", 1),
         ("address_hold 25h", "3:14", "0s to 24h", 1),
         ("nodeAddressType x", "3:17", "InternalIP or", 1),
+        (
+            "service_types NodePrt",
+            "3:15",
+            "did you mean 'NodePort'",
+            1,
+        ),
+        ("annotation_prefix example.org", "3:19", "and a slash", 1),
         ("publish_only", "2:1", "add 'publish'", 0),
         ("", "2:1", "not in a cluster", 0),
     ] {
@@ -62,6 +71,38 @@ fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
         let is_it = |it: &str| it.contains(&format!("Corefile:{place}")) && it.contains(remedy);
         ensure!(ended.stderr.lines().any(is_it), "{line}: {ended:?}");
         ended.ensure_code(code)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_domain_of_a_publisher_that_is_not_read_gives_a_warning() -> anyhow::Result<()> {
+    for (zones, property, is_warned) in [
+        ("", "domain example.org example.net", true),
+        ("", "zone example.org example.net", true),
+        ("", "domain a.example.org 2.0.192.in-addr.arpa", false),
+        (
+            "example.org a.example.net",
+            "domain example.org example.net",
+            false,
+        ),
+        (".", "domain example.org example.net", false),
+    ] {
+        let corefile = format!(
+            "example.org {{; k8s_gateway {zones} {{; publish_only; }}; \
+             publish webhook {{; owner home; {property}; }}; }}"
+        );
+        let ended = run(&["check"], &[("Corefile", &corefile.replace(';', "\n"))])?;
+        ended.ensure_code(0)?;
+        let warnings = Vec::from_iter(ended.stderr.lines().filter(|it| it.contains("no name in")));
+        ensure!(
+            warnings.len() == usize::from(is_warned),
+            "{property}: {ended:?}"
+        );
+        ensure!(
+            warnings.iter().all(|it| it.contains("example.net")),
+            "{ended:?}"
+        );
     }
     Ok(())
 }

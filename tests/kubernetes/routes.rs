@@ -1,7 +1,8 @@
 //! Routes, listeners and Gateways.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::{Edit as _, gateway, route};
+use portolan_testkit::kubernetes::Fault;
+use portolan_testkit::kubernetes::objects::{Edit as _, gateway, object, route};
 use serde_json::{Value, json};
 
 use super::site::{A1, A2, ALL, BOTH, Server, api, directive, start};
@@ -181,4 +182,91 @@ fn a_listener_set_has_the_addresses_of_its_gateway() -> anyhow::Result<()> {
     server.becomes("a", A1)?;
     api.put(&gateway("g", "", A2));
     server.becomes("a", A2)
+}
+
+#[test]
+fn each_listener_has_its_own_verdict() -> anyhow::Result<()> {
+    let by_name = |name| json!({"name": "g", "sectionName": format!("*.{name}.example.org")});
+    let (whole, by_port) = (
+        json!({"name": "g"}),
+        |port| json!({"name": "g", "port": port}),
+    );
+    let gateway =
+        gateway("g", "*.lan.example.org *.pub.example.org", A1).with("spec.listeners.1.port", 443);
+    for (parents, accepting, rejecting) in [
+        (
+            json!([by_name("lan"), by_name("pub")]),
+            by_name("lan"),
+            by_name("pub"),
+        ),
+        (
+            json!([by_port(80), by_port(443)]),
+            by_port(80),
+            by_port(443),
+        ),
+        (json!([whole]), by_name("lan"), by_name("pub")),
+        (
+            json!([whole, by_name("pub")]),
+            whole.clone(),
+            by_name("pub"),
+        ),
+    ] {
+        let route = route("a", "a.lan.example.org a.pub.example.org", "g g")
+            .with("spec.parentRefs", parents)
+            .with("status.parents.0.parentRef", accepting)
+            .with("status.parents.1.parentRef", rejecting)
+            .with("status.parents.1.conditions.0.status", "False");
+        let (_api, server) = start("", &[gateway.clone(), route])?;
+        server.is("a.lan", A1)?;
+        server.is("a.pub", "NXDOMAIN")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_verdict_about_the_whole_gateway_counts_for_the_listeners_that_admit_the_route()
+-> anyhow::Result<()> {
+    let selecting = |selector| json!({"from": "Selector", "selector": selector});
+    let public =
+        json!({"matchExpressions": [{"key": "public", "operator": "In", "values": ["yes"]}]});
+    let namespace = |labels| object("Namespace", "/prod").with("metadata.labels", labels);
+    let objects = [
+        namespace(json!({"lan": "yes"})),
+        gateway(
+            "g",
+            "*.lan.example.org *.pub.example.org *.grpc.example.org",
+            A1,
+        )
+        .with(
+            "spec.listeners.0.allowedRoutes.namespaces",
+            selecting(json!({"matchLabels": {"lan": "yes"}})),
+        )
+        .with(
+            "spec.listeners.1.allowedRoutes.namespaces",
+            selecting(public),
+        )
+        .with(
+            "spec.listeners.2.allowedRoutes.kinds",
+            json!([{"kind": "GRPCRoute"}]),
+        ),
+        route(
+            "a",
+            "a.lan.example.org a.pub.example.org a.grpc.example.org",
+            "g",
+        ),
+    ];
+    let (allowing, server) = start("", &objects)?;
+    server.is("a.lan", A1)?;
+    server.is("a.pub", "NXDOMAIN")?;
+    server.is("a.grpc", "NXDOMAIN")?;
+    allowing.put(&namespace(json!({"public": "yes"})));
+    server.becomes("a.pub", A1)?;
+    server.is("a.lan", "NXDOMAIN")?;
+
+    // A role from before Namespaces were read loses no name.
+    let forbidding = api(&objects)?;
+    forbidding.fail("Namespace", Fault::Status(403));
+    let server = Server::ready(&forbidding, &directive(""))?;
+    server.is("a.lan", A1)?;
+    server.is("a.pub", A1)
 }

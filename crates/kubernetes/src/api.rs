@@ -22,7 +22,7 @@ use crate::retry::Failure;
 pub(crate) struct Api {
     /// How it is reached.
     pub(crate) access: Access,
-    /// The labels and annotations that selectors look at.
+    /// The labels and annotations that are needed. One that ends in `/` is a prefix.
     pub(crate) keys: Vec<String>,
     /// Where its tasks run.
     pub(crate) tasks: TaskTracker,
@@ -106,7 +106,7 @@ impl Api {
             let text = timeout(PATIENCE, body)
                 .await
                 .map_err(|_| Failure::Timeout)??;
-            let page = json::read(&text, &self.keys, &mut |item| {
+            let page = json::read(&text, kind, &self.keys, &mut |item| {
                 let object = Object::read(kind, item);
                 let same = known.get(&object.key).filter(|it| ***it == object).cloned();
                 list.is_cut |= list

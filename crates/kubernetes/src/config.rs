@@ -11,6 +11,12 @@ use crate::kind::Kind;
 /// Name of the directive.
 pub const PLUGIN: &str = "k8s_gateway";
 
+/// The prefixes of the annotations of external-dns, unless others are configured.
+const DEFAULT_PREFIXES: [&str; 2] = [
+    "external-dns.kubernetes.io/",
+    "external-dns.alpha.kubernetes.io/",
+];
+
 /// What a source is told. An empty list of classes, namespaces or selectors takes all.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
@@ -30,6 +36,14 @@ pub struct Config {
     pub gateway_classes: Vec<String>,
     /// The Gateways that count, each as `[NAMESPACE/]NAME`.
     pub gateways: Vec<String>,
+    /// The namespaces in which Gateways are listed, instead of `namespaces`.
+    pub gateway_namespaces: Vec<String>,
+    /// The labels of a Gateway have to match all of these.
+    pub gateway_labels: Vec<Selector>,
+    /// The types of Services that count.
+    pub service_types: Vec<&'static str>,
+    /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
+    pub annotation_prefixes: Vec<String>,
     /// The labels of a Service have to match one of these.
     pub service_selectors: Vec<Selector>,
     /// The labels of every object have to match all of these.
@@ -69,14 +83,34 @@ impl Config {
         ])
     }
 
-    /// The labels and annotations that selectors look at, each once.
+    /// Returns the namespaces in which a kind is listed; none for the whole cluster.
+    pub(crate) fn namespaces_of(&self, kind: Kind) -> &[String] {
+        match kind {
+            Kind::Node | Kind::Namespace => &[],
+            Kind::Gateway if !self.gateway_namespaces.is_empty() => &self.gateway_namespaces,
+            _ => &self.namespaces,
+        }
+    }
+
+    /// Returns the prefixes of the annotations of external-dns, by precedence.
+    pub(crate) fn prefixes(&self) -> impl Iterator<Item = &str> {
+        let is_default = self.annotation_prefixes.is_empty();
+        let defaults = DEFAULT_PREFIXES.into_iter().filter(move |_| is_default);
+        let configured = self.annotation_prefixes.iter().map(String::as_str);
+        configured.chain(defaults.map(|prefix| -> &str { prefix }))
+    }
+
+    /// The labels and annotations that are needed, each once. One that ends in `/` is a prefix.
     pub(crate) fn selected_keys(&self) -> Vec<String> {
-        let mut keys = Vec::new();
+        // The default prefixes are always kept, so that directives can share their watches.
+        let mut keys = DEFAULT_PREFIXES.map(str::to_owned).to_vec();
+        keys.extend_from_slice(&self.annotation_prefixes);
         for selector in self
             .labels
             .iter()
             .chain(&self.annotations)
             .chain(&self.service_selectors)
+            .chain(&self.gateway_labels)
         {
             keys.extend(selector.keys().map(str::to_owned));
         }

@@ -84,6 +84,10 @@ impl Inventory {
                     .as_ref()
                     .map(|it| reading::read(it, &objects, &self.config, public));
                 let mut read = read.unwrap_or_default();
+                if read.needs & !known & Kind::Namespace.bit() != 0 {
+                    // These may be the names of listeners that do not admit the route.
+                    read.names.clear();
+                }
                 if read.needs & !known != 0 {
                     entry.keep_names(&mut read);
                 }

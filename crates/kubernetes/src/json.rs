@@ -6,11 +6,14 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
+use crate::kind::Kind;
 use crate::object;
 
 /// What all values of one text are read with.
 struct Reader<'a> {
-    /// The labels and annotations that selectors look at.
+    /// The kind of the objects.
+    kind: Kind,
+    /// The labels and annotations that are needed.
     keys: &'a [String],
     /// Takes the items of a list.
     item: &'a mut dyn FnMut(&Value),
@@ -30,6 +33,8 @@ enum Place {
     Items,
     /// It is the labels or the annotations of an object.
     Pairs,
+    /// It is a map of labels that are all kept.
+    AllPairs,
     /// Anywhere else.
     Field,
 }
@@ -43,10 +48,12 @@ const MAX_ALL_ELEMENTS: usize = 32_768;
 /// Reads a text. The `items` of a list go to `item`, and are missing in the result.
 pub(crate) fn read(
     text: &[u8],
+    kind: Kind,
     keys: &[String],
     item: &mut dyn FnMut(&Value),
 ) -> serde_json::Result<Value> {
     let mut reader = Reader {
+        kind,
         keys,
         item,
         room: MAX_ALL_ELEMENTS,
@@ -113,9 +120,11 @@ impl<'de> Visitor<'de> for Pruned<'_, '_> {
         let (Self(reader, place), mut kept) = (self, Map::new());
         while let Some(key) = map.next_key::<String>()? {
             let inner = match (place, key.as_str()) {
-                (Place::Pairs, _) => {
-                    (object::is_read(&key) || reader.keys.contains(&key)).then_some(Place::Field)
-                }
+                (Place::Pairs, _) => object::is_read(&key, reader.keys).then_some(Place::Field),
+                (Place::AllPairs, _) => Some(Place::Field),
+                // The selector of a listener may name any label of a Namespace.
+                (_, "labels") if reader.kind == Kind::Namespace => Some(Place::AllPairs),
+                (_, "matchLabels") => Some(Place::AllPairs),
                 (Place::Top, "items") => Some(Place::Items),
                 (_, "labels" | "annotations") => Some(Place::Pairs),
                 (_, key) => FIELDS.contains(&key).then_some(Place::Field),
@@ -135,8 +144,9 @@ const FIELDS: &[&str] = &[
     "address", "addresses", "allowedRoutes", "clusterIP", "clusterIPs", "code", "conditions",
     "continue", "dnsName", "endpoints", "externalIPs", "externalName", "externalTrafficPolicy",
     "from", "gatewayClassName", "group", "host", "hostname", "hostnames", "ingress",
-    "ingressClassName", "ip", "kind", "listeners", "loadBalancer", "metadata", "name", "namespace",
-    "namespaces", "nodeName", "object", "parentRef", "parentRefs", "parents", "port", "protocol",
-    "providerSpecific", "publishNotReadyAddresses", "ready", "recordTTL", "recordType",
-    "resourceVersion", "rules", "sectionName", "spec", "status", "targets", "type", "value",
+    "ingressClassName", "ip", "key", "kind", "kinds", "listeners", "loadBalancer",
+    "matchExpressions", "metadata", "name", "namespace", "namespaces", "nodeName", "object",
+    "operator", "parentRef", "parentRefs", "parents", "port", "protocol", "providerSpecific",
+    "publishNotReadyAddresses", "ready", "recordTTL", "recordType", "resourceVersion", "rules",
+    "sectionName", "selector", "spec", "status", "targets", "type", "value", "values",
 ];

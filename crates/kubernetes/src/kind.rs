@@ -27,6 +27,8 @@ pub enum Kind {
     Node,
     /// `EndpointSlice`, which only Services refer to.
     EndpointSlice,
+    /// `Namespace`, whose labels the listeners of Gateways select routes by.
+    Namespace,
 }
 
 /// The group of the Gateway API.
@@ -61,13 +63,14 @@ const KINDS: [(Kind, &str, &str, &str); Kind::COUNT] = [
         "discovery.k8s.io",
         "endpointslices",
     ),
+    (Kind::Namespace, "Namespace", "", "namespaces"),
 ];
 
 // === impl Kind ===
 
 impl Kind {
     /// How many there are.
-    pub(crate) const COUNT: usize = 12;
+    pub(crate) const COUNT: usize = 13;
 
     /// All of them, in order.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
@@ -99,7 +102,7 @@ impl Kind {
     pub(crate) fn is_built_in(self) -> bool {
         matches!(
             self,
-            Self::Ingress | Self::Service | Self::Node | Self::EndpointSlice
+            Self::Ingress | Self::Service | Self::Node | Self::EndpointSlice | Self::Namespace
         )
     }
 

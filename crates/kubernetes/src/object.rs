@@ -5,6 +5,9 @@ mod read;
 use std::fmt;
 use std::sync::Arc;
 
+use portolan_text::Selector;
+
+use crate::config::Config;
 use crate::kind::Kind;
 
 /// What is kept of an object.
@@ -53,6 +56,8 @@ pub(crate) type Texts = Box<[Box<str>]>;
 pub(crate) enum Spec {
     /// An Ingress has nothing more.
     Ingress,
+    /// Neither has a Namespace.
+    Namespace,
     /// A Service.
     Service(Service),
     /// The parents of a route.
@@ -85,12 +90,30 @@ pub(crate) struct Service {
 pub(crate) struct Parent {
     /// Which one.
     pub(crate) key: Key,
-    /// The listener that is meant.
-    pub(crate) section: Box<str>,
-    /// The port that is meant.
+    /// The listeners that the route refers to.
+    pub(crate) section: Section,
+    /// The `Accepted` conditions in the route's status that are about this parent.
+    pub(crate) verdicts: Box<[(Section, bool)]>,
+}
+
+/// The `sectionName` and `port` of a parent reference, which select listeners.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Section {
+    /// The name of the listener; empty for any.
+    pub(crate) name: Box<str>,
+    /// The port of the listener; `None` for any.
     pub(crate) port: Option<u64>,
-    /// Whether it has accepted the route, if it has said so.
-    pub(crate) accepted: Option<bool>,
+}
+
+/// The namespaces whose routes may attach to a listener.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum AllowedNamespaces {
+    /// The namespace of the listener.
+    Same,
+    /// Every namespace.
+    All,
+    /// Those whose labels match.
+    Selected(Selector),
 }
 
 /// A listener.
@@ -104,8 +127,10 @@ pub(crate) struct Listener {
     pub(crate) protocol: Box<str>,
     /// Its port.
     pub(crate) port: Option<u64>,
-    /// Whether routes of other namespaces may attach.
-    pub(crate) is_shared: bool,
+    /// The namespaces whose routes may attach.
+    pub(crate) namespaces: AllowedNamespaces,
+    /// The kinds of routes that may attach; empty for all that fit the protocol.
+    pub(crate) kinds: Texts,
 }
 
 /// An RRset of a DNSEndpoint.
@@ -139,15 +164,11 @@ pub(crate) struct Endpoint {
 /// Most objects of one list.
 pub(crate) const MAX_OBJECTS: usize = 65_536;
 
-/// What the annotations of external-dns begin with; the first wins.
-const PREFIXES: [&str; 2] = [
-    "external-dns.kubernetes.io/",
-    "external-dns.alpha.kubernetes.io/",
-];
-
-/// Whether a label or an annotation means something, whatever the selectors are.
-pub(crate) fn is_read(key: &str) -> bool {
-    PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+/// Whether a label or an annotation is kept: it is one of `keys`, begins with one that ends in
+/// `/`, or has a meaning in every configuration.
+pub(crate) fn is_read(key: &str, keys: &[String]) -> bool {
+    let selects = |it: &String| key == it || it.ends_with('/') && key.starts_with(it);
+    keys.iter().any(selects)
         || matches!(
             key,
             "coredns.io/hostname"
@@ -176,6 +197,32 @@ impl fmt::Display for Key {
             namespace.escape_debug(),
             name.escape_debug()
         )
+    }
+}
+
+// === impl Parent ===
+
+impl Parent {
+    /// Returns whether a listener has accepted the route, if the status says so.
+    ///
+    /// The most specific verdict counts. Among equally specific ones, such as those of several
+    /// controllers, one that accepts is enough.
+    pub(crate) fn is_accepted_by(&self, listener: &Listener) -> Option<bool> {
+        let verdicts = self.verdicts.iter().filter(|it| it.0.selects(listener));
+        let ranked = verdicts.map(|(section, accepted)| {
+            (!section.name.is_empty(), section.port.is_some(), *accepted)
+        });
+        ranked.max().map(|(.., accepted)| accepted)
+    }
+}
+
+// === impl Section ===
+
+impl Section {
+    /// Returns whether the reference includes a listener.
+    pub(crate) fn selects(&self, listener: &Listener) -> bool {
+        (self.name.is_empty() || self.name == listener.name)
+            && (self.port.is_none() || self.port == listener.port)
     }
 }
 
@@ -226,12 +273,12 @@ impl Pairs {
     }
 
     /// The value of an annotation of external-dns, unless it is empty.
-    pub(crate) fn external(&self, key: &str) -> Option<&str> {
-        let find = |prefix: &&str| {
+    pub(crate) fn external(&self, config: &Config, key: &str) -> Option<&str> {
+        let find = |prefix: &str| {
             self.0
                 .iter()
-                .find(|it| it.0.strip_prefix(*prefix) == Some(key))
+                .find(|it| it.0.strip_prefix(prefix) == Some(key))
         };
-        Some(PREFIXES.iter().find_map(find)?.1.trim()).filter(|it| !it.is_empty())
+        Some(config.prefixes().find_map(find)?.1.trim()).filter(|it| !it.is_empty())
     }
 }

@@ -105,7 +105,7 @@ impl Reading<'_> {
             return;
         }
         self.template.proxied = self.proxied(annotations);
-        if let Some(text) = annotations.external("ttl") {
+        if let Some(text) = annotations.external(self.config, "ttl") {
             let time = || Some(humantime::parse_duration(text).ok()?.as_secs());
             match text.parse().ok().or_else(time) {
                 Some(seconds) => self.set_ttl(seconds),
@@ -116,7 +116,7 @@ impl Reading<'_> {
 
     /// Whether annotations or properties say that Cloudflare is to proxy.
     fn proxied(&mut self, pairs: &Pairs) -> Option<bool> {
-        let text = pairs.external("cloudflare-proxied")?;
+        let text = pairs.external(self.config, "cloudflare-proxied")?;
         let proxied = text.to_ascii_lowercase().parse().ok();
         if proxied.is_none() {
             self.bad(Reason::BadTarget, text, "is neither true nor false");
@@ -152,7 +152,7 @@ impl Reading<'_> {
             Spec::Service(service) => return self.service(service),
             Spec::Route(parents) => return self.route(parents),
             Spec::Records(records) => return self.dns_endpoint(records),
-            Spec::Slice(_) => return,
+            Spec::Slice(_) | Spec::Namespace => return,
         };
         self.point(&names, &[object], status);
     }

@@ -85,8 +85,10 @@ pub fn follow(
     stop: CancellationToken,
 ) -> Arc<Handle> {
     // The objects of one watch after another are then in the order of their keys.
-    config.namespaces.sort_unstable();
-    config.namespaces.dedup();
+    for namespaces in [&mut config.namespaces, &mut config.gateway_namespaces] {
+        namespaces.sort_unstable();
+        namespaces.dedup();
+    }
     let handle = Arc::new(Handle::new(
         config,
         Arc::clone(client.shared.cluster()),
@@ -153,7 +155,10 @@ impl Task {
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
                 progress = progress.min(match listing.state {
-                    _ if listing.is_known => {
+                    // Routes are judged by their status alone if Namespaces are forbidden.
+                    _ if listing.is_known
+                        || watch.kind == Kind::Namespace && listing.state == State::Forbidden =>
+                    {
                         listed |= watch.kind.bit();
                         Progress::Complete
                     }
@@ -195,10 +200,11 @@ impl Task {
         if std::mem::replace(&mut self.needs, needs) == needs {
             return false;
         }
-        let (namespaces, mut watches) = (&self.handle.config().namespaces, Vec::new());
+        let mut watches = Vec::new();
         for kind in Kind::all().filter(|kind| needs & kind.bit() != 0) {
             let watch = |namespace: &str| self.client.watch(kind, namespace, self.requires(kind));
-            match namespaces.is_empty() || kind == Kind::Node {
+            let namespaces = self.handle.config().namespaces_of(kind);
+            match namespaces.is_empty() {
                 true => watches.push(watch("")),
                 false => watches.extend(namespaces.iter().map(|it| watch(it))),
             }
@@ -210,6 +216,9 @@ impl Task {
     /// Whether somebody counts on a kind: it is not merely one of the usual ones.
     fn requires(&self, kind: Kind) -> bool {
         let config = self.handle.config();
+        if kind == Kind::Namespace {
+            return self.outlet.wishes.is_some();
+        }
         config.resources.is_some()
             || self.outlet.wishes.is_some()
             || kind != Kind::Gateway && !config.kinds().contains(&kind)

@@ -188,7 +188,8 @@ impl Watcher {
 
     /// Takes one event.
     fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), Failure> {
-        let event = json::read(line, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
+        let event =
+            json::read(line, self.kind, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
         let (action, json) = (event["type"].as_str().unwrap_or_default(), &event["object"]);
         if !["ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR"].contains(&action) {
             return Err(Failure::Protocol("a line of the watch is no event"));

@@ -9,7 +9,7 @@ metadata:
   name: portolan-gateway
 rules:
   - apiGroups: [""]
-    resources: [services, nodes]
+    resources: [services, nodes, namespaces]
     verbs: [list, watch]
   - apiGroups: [networking.k8s.io]
     resources: [ingresses]

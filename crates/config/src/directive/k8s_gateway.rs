@@ -32,9 +32,13 @@ pub(crate) const FORM: Form = Form::new("k8s_gateway [ZONES...]")
         Property::words("ingressClasses NAMES..."),
         Property::words("gatewayClasses NAMES..."),
         Property::words("gateways [NAMESPACE/]NAME..."),
+        Property::words("gateway_namespaces NAMES..."),
+        Property::word("gateway_labels SELECTOR"),
         Property::words("serviceLabelSelectors SELECTORS..."),
+        Property::words("service_types TYPES..."),
         Property::word("labels SELECTOR"),
         Property::word("annotations SELECTOR"),
+        Property::words("annotation_prefix PREFIXES..."),
         Property::word("nodeAddressType InternalIP|ExternalIP"),
         Property::words("target TARGETS..."),
         Property::word("address_hold DURATION"),
@@ -70,6 +74,14 @@ pub struct K8sGateway {
     pub gateway_classes: Vec<String>,
     /// The Gateways that count, with or without their namespace.
     pub gateways: Vec<String>,
+    /// The namespaces in which Gateways are listed. Default `namespaces`.
+    pub gateway_namespaces: Vec<String>,
+    /// The labels of a Gateway have to match all of these.
+    pub gateway_labels: Vec<Selector>,
+    /// The types of Services that count.
+    pub service_types: Vec<&'static str>,
+    /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
+    pub annotation_prefixes: Vec<String>,
     /// The labels of a Service have to match one of these.
     pub service_selectors: Vec<Selector>,
     /// The labels of every object have to match all of these.
@@ -105,6 +117,8 @@ const KINDS: [&str; 10] = [
     "DNSEndpoint",
     "Node",
 ];
+
+const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"];
 
 // === impl K8sGateway ===
 
@@ -162,6 +176,20 @@ fn read_property(
         }
         "namespaces" => read_names(words, "-", &mut gateway.namespaces)?,
         "gateways" => read_names(words, "-./", &mut gateway.gateways)?,
+        "gateway_namespaces" => read_names(words, "-", &mut gateway.gateway_namespaces)?,
+        "gateway_labels" => gateway
+            .gateway_labels
+            .push(selector(words.expect()?, words)?),
+        "service_types" => {
+            for token in words.some()? {
+                gateway.service_types.push(service_type(token, words)?);
+            }
+        }
+        "annotation_prefix" => {
+            for token in words.some()? {
+                gateway.annotation_prefixes.push(prefix(token, words)?);
+            }
+        }
         "ingressClasses" => gateway
             .ingress_classes
             .extend(words.some()?.iter().map(|it| it.text.clone())),
@@ -257,6 +285,33 @@ fn selector(token: &Token, words: &Words<'_>) -> Result<Selector, ConfigError> {
     token.text.parse().map_err(|error: SelectorError| {
         words.error_at(token, format!("{error}; quote a selector that has spaces"))
     })
+}
+
+fn service_type(token: &Token, words: &Words<'_>) -> Result<&'static str, ConfigError> {
+    let word = &token.text;
+    let known = SERVICE_TYPES
+        .into_iter()
+        .find(|it| it.eq_ignore_ascii_case(word));
+    known.ok_or_else(|| {
+        let (nearest, all) = (suggestion(word, SERVICE_TYPES), SERVICE_TYPES.join(" "));
+        words.error_at(
+            token,
+            format!("unknown Service type '{word}'{nearest}: write any of {all}"),
+        )
+    })
+}
+
+/// Reads the prefix of an annotation key, which is a DNS subdomain and a slash.
+fn prefix(token: &Token, words: &Words<'_>) -> Result<String, ConfigError> {
+    let text = &token.text;
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
+    match text.strip_suffix('/') {
+        Some(domain) if !domain.is_empty() && domain.chars().all(is_allowed) => Ok(text.clone()),
+        _ => Err(words.error_at(
+            token,
+            format!("'{text}': write a lower-case domain and a slash, as in internal.example.org/"),
+        )),
+    }
 }
 
 /// Reads addresses and words for the public address, or one name.

@@ -1,8 +1,12 @@
 //! JSON to an object. A field of another type than the API gives it counts as missing.
 
+use portolan_text::Selector;
 use serde_json::Value;
 
-use super::{Endpoint, Key, Listener, Object, Pairs, Parent, Record, Service, Spec, Texts};
+use super::{
+    AllowedNamespaces, Endpoint, Key, Listener, Object, Pairs, Parent, Record, Section, Service,
+    Spec, Texts,
+};
 use crate::kind::{GATEWAY_API, Kind};
 
 // === impl Object ===
@@ -60,6 +64,7 @@ impl Object {
             Kind::EndpointSlice => {
                 object.spec = Spec::Slice(list(json, "endpoints").map(endpoint).collect());
             }
+            Kind::Namespace => object.spec = Spec::Namespace,
             Kind::Node => {
                 let of = |wanted| {
                     let addresses =
@@ -102,25 +107,33 @@ fn service(spec: &Value) -> Service {
     }
 }
 
-/// Reads a parent of a route. Of several verdicts in `status`, one that accepts is enough.
+/// Reads a parent of a route, with the verdicts about it in `status`.
 fn parent(json: &Value, status: &Value, namespace: &str) -> Option<Parent> {
-    let (key, mut accepted) = (reference(json, namespace)?, None);
+    let key = reference(json, namespace)?;
     let is_its = |it: &&Value| reference(&it["parentRef"], namespace).as_ref() == Some(&key);
+    let mut verdicts = Vec::new();
     for verdict in list(status, "parents").filter(is_its) {
         for condition in list(verdict, "conditions") {
             if let ("Accepted", said @ ("True" | "False")) =
                 (text(condition, "type"), text(condition, "status"))
             {
-                accepted = accepted.max(Some(said == "True"));
+                verdicts.push((section(&verdict["parentRef"]), said == "True"));
             }
         }
     }
+    verdicts.truncate(MAX_PARENTS);
     Some(Parent {
         key,
-        section: text(json, "sectionName").into(),
-        port: json["port"].as_u64(),
-        accepted,
+        section: section(json),
+        verdicts: verdicts.into(),
     })
+}
+
+fn section(reference: &Value) -> Section {
+    Section {
+        name: text(reference, "sectionName").into(),
+        port: reference["port"].as_u64(),
+    }
 }
 
 /// The Gateway or ListenerSet that an object of a namespace refers to.
@@ -140,16 +153,42 @@ fn reference(json: &Value, namespace: &str) -> Option<Key> {
     })
 }
 
-/// Reads a listener. Of a `Selector` the verdict is trusted, so that no Namespace is read.
+/// Reads a listener.
 fn listener(json: &Value) -> Listener {
-    let from = text(&json["allowedRoutes"]["namespaces"], "from");
+    let allowed = &json["allowedRoutes"];
+    let namespaces = &allowed["namespaces"];
     Listener {
         name: text(json, "name").into(),
         hostname: text(json, "hostname").into(),
         protocol: text(json, "protocol").into(),
         port: json["port"].as_u64(),
-        is_shared: matches!(from, "All" | "Selector"),
+        namespaces: match text(namespaces, "from") {
+            "All" => AllowedNamespaces::All,
+            // Without a usable selector, only the verdict in the route's status counts.
+            "Selector" => selector(&namespaces["selector"])
+                .map_or(AllowedNamespaces::All, AllowedNamespaces::Selected),
+            _ => AllowedNamespaces::Same,
+        },
+        kinds: texts(&mut list(allowed, "kinds").map(|it| &it["kind"])),
     }
+}
+
+/// Reads a `LabelSelector`. Returns `None` if it is empty or invalid.
+fn selector(json: &Value) -> Option<Selector> {
+    let labels = pairs(&json["matchLabels"]);
+    let labels = labels.0.iter().map(|(key, value)| format!("{key}={value}"));
+    let mut conditions: Vec<String> = labels.collect();
+    for expression in list(json, "matchExpressions") {
+        let (key, values) = (text(expression, "key"), strings(expression, "values"));
+        conditions.push(match text(expression, "operator") {
+            "In" => format!("{key} in ({})", values.join(",")),
+            "NotIn" => format!("{key} notin ({})", values.join(",")),
+            "Exists" => key.to_owned(),
+            "DoesNotExist" => format!("!{key}"),
+            _ => return None,
+        });
+    }
+    conditions.join(",").parse().ok()
 }
 
 /// Reads an RRset of a DNSEndpoint.

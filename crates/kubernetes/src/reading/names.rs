@@ -15,9 +15,10 @@ impl Reading<'_> {
         let object = self.object;
         let choice = match object.key.kind {
             Kind::TcpRoute | Kind::UdpRoute => "annotation-only",
-            _ if self.config.publish_only => {
-                object.annotations.external(chooser).unwrap_or_default()
-            }
+            _ if self.config.publish_only => object
+                .annotations
+                .external(self.config, chooser)
+                .unwrap_or_default(),
             _ => {
                 self.omit_annotated();
                 "defined-hosts-only"
@@ -28,7 +29,7 @@ impl Reading<'_> {
         }
         let annotation = object
             .annotations
-            .external("hostname")
+            .external(self.config, "hostname")
             .filter(|_| !choice.eq_ignore_ascii_case("defined-hosts-only"));
         let mut names = self.listed(annotation.unwrap_or_default());
         names.extend(object.hosts.iter().filter_map(|host| self.name(host)));
@@ -37,7 +38,7 @@ impl Reading<'_> {
 
     /// Notes the names of a `hostname` annotation that is not read, for whoever asks why.
     fn omit_annotated(&mut self) {
-        let list = self.object.annotations.external("hostname");
+        let list = self.object.annotations.external(self.config, "hostname");
         let names: Vec<Name> = items(list.unwrap_or_default())
             .take(MAX_NAMES)
             .filter(|item| !self.object.hosts.iter().any(|host| **host == **item))
@@ -63,7 +64,12 @@ impl Reading<'_> {
 
     /// The names in an annotation of external-dns.
     pub(super) fn annotated(&mut self, key: &str) -> Vec<Name> {
-        self.listed(self.object.annotations.external(key).unwrap_or_default())
+        self.listed(
+            self.object
+                .annotations
+                .external(self.config, key)
+                .unwrap_or_default(),
+        )
     }
 
     /// The names of a list. A single label is relative to each zone.

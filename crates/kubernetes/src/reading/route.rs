@@ -4,7 +4,7 @@ use portolan_proto::Name;
 
 use super::{Reading, select};
 use crate::kind::Kind;
-use crate::object::{Key, Listener, Object, Parent, Spec};
+use crate::object::{AllowedNamespaces, Key, Listener, Object, Parent, Spec};
 use crate::outcome::{Omission, Reason};
 
 // === impl Reading ===
@@ -42,7 +42,16 @@ impl<'a> Reading<'a> {
         if let Some(why) = select::gateway_refusal(gateway, self.config) {
             return Err(Omission::new(Reason::NotSelected, why, select::REMEDY));
         }
-        if !parent.accepted.unwrap_or(!self.config.publish_only) {
+        let (mut names, mut refused) = (Vec::new(), hosts.unwrap_or_default().to_vec());
+        let (accepting, rejecting): (Vec<_>, Vec<_>) = listeners
+            .iter()
+            .filter(|it| takes(it, parent, &self.object.key))
+            .partition(|it| {
+                parent
+                    .is_accepted_by(it)
+                    .unwrap_or(!self.config.publish_only)
+            });
+        if accepting.is_empty() && !rejecting.is_empty() {
             let why = format!("{} has not accepted it", parent.key);
             return Err(Omission::new(
                 Reason::NotAccepted,
@@ -50,11 +59,7 @@ impl<'a> Reading<'a> {
                 "kubectl describe of the route tells why.",
             ));
         }
-        let (mut names, mut refused) = (Vec::new(), hosts.unwrap_or_default().to_vec());
-        for listener in listeners
-            .iter()
-            .filter(|it| takes(it, parent, &self.object.key))
-        {
+        for listener in self.admitting(accepting) {
             let own = Name::from_host(&listener.hostname).ok();
             let narrow = |host: &Name| match &own {
                 Some(own) => narrower(host, own).cloned(),
@@ -75,12 +80,47 @@ impl<'a> Reading<'a> {
         Ok(())
     }
 
+    /// Removes the listeners whose selector does not match the namespace of the route.
+    ///
+    /// A verdict about several listeners only says that one of them has accepted the route. If
+    /// they all admit the same namespaces, that is enough, and Namespaces need not be listed.
+    fn admitting(&mut self, mut listeners: Vec<&'a Listener>) -> Vec<&'a Listener> {
+        let first = listeners.first().map(|it| &it.namespaces);
+        let is_selective = |it: &&Listener| matches!(it.namespaces, AllowedNamespaces::Selected(_));
+        if listeners.iter().all(|it| Some(&it.namespaces) == first)
+            || !listeners.iter().any(is_selective)
+        {
+            return listeners;
+        }
+        self.outcome.needs |= Kind::Namespace.bit();
+        let key = Key {
+            kind: Kind::Namespace,
+            namespace: Box::default(),
+            name: self.object.key.namespace.clone(),
+        };
+        if let Some(namespace) = self.objects.get(&key) {
+            listeners.retain(|listener| match &listener.namespaces {
+                AllowedNamespaces::Selected(it) => it.matches(|key| namespace.labels.get(key)),
+                AllowedNamespaces::Same | AllowedNamespaces::All => true,
+            });
+        }
+        listeners
+    }
+
     /// A parent, its listeners and, of a ListenerSet, its Gateway.
     fn parent(&self, key: &Key) -> Result<(&'a Object, &'a [Listener], Option<&'a Key>), Omission> {
         if let Some(object) = self.objects.get(key)
             && let Spec::Listeners(listeners, above) = &object.spec
         {
             return Ok((object, listeners, above.as_ref()));
+        }
+        let namespaces = &self.config.gateway_namespaces;
+        if key.kind == Kind::Gateway
+            && !namespaces.is_empty()
+            && !namespaces.iter().any(|it| **it == *key.namespace)
+        {
+            let why = "\"gateway_namespaces\" leaves the Gateway out";
+            return Err(Omission::new(Reason::NotSelected, why, select::REMEDY));
         }
         let remedy = "Check its parentRefs, and that this server may list the parent.";
         Err(Omission::new(
@@ -93,10 +133,11 @@ impl<'a> Reading<'a> {
 
 /// Whether a listener of a parent takes a route.
 fn takes(listener: &Listener, parent: &Parent, route: &Key) -> bool {
-    (parent.section.is_empty() || parent.section == listener.name)
-        && (parent.port.is_none() || parent.port == listener.port)
+    parent.section.selects(listener)
+        && (listener.kinds.is_empty() || listener.kinds.iter().any(|it| **it == *route.kind.name()))
         && route.kind.protocols().contains(&&*listener.protocol)
-        && (listener.is_shared || parent.key.namespace == route.namespace)
+        && (listener.namespaces != AllowedNamespaces::Same
+            || parent.key.namespace == route.namespace)
 }
 
 /// The one of two names that the other covers. `*.x` covers every depth below `x`.

@@ -18,7 +18,7 @@ pub(super) fn refusal(object: &Object, config: &Config) -> Option<&'static str> 
     } = object;
     let matches = |selector: &Selector| selector.matches(|key| labels.get(key));
     let is_foreign = annotations
-        .external("controller")
+        .external(config, "controller")
         .is_some_and(|it| it != "dns-controller");
     let services = &config.service_selectors;
     Some(match object.key.kind {
@@ -40,6 +40,9 @@ pub(super) fn refusal(object: &Object, config: &Config) -> Option<&'static str> 
         Kind::Service if !services.is_empty() && !services.iter().any(matches) => {
             "\"serviceLabelSelectors\" leaves it out"
         }
+        Kind::Service if !has_class(object, &config.service_types) => {
+            "\"service_types\" leaves it out"
+        }
         Kind::Gateway => gateway_refusal(object, config)?,
         _ => return None,
     })
@@ -54,11 +57,15 @@ pub(super) fn gateway_refusal(gateway: &Object, config: &Config) -> Option<&'sta
     if !config.gateways.is_empty() && !config.gateways.iter().any(is_it) {
         return Some("\"gateways\" leaves the Gateway out");
     }
+    let matches = |selector: &Selector| selector.matches(|key| gateway.labels.get(key));
+    if !config.gateway_labels.iter().all(matches) {
+        return Some("\"gateway_labels\" leaves the Gateway out");
+    }
     (!has_class(gateway, &config.gateway_classes))
         .then_some("\"gatewayClasses\" leaves the Gateway out")
 }
 
 /// Whether an object is of one of the classes, if there are any.
-fn has_class(object: &Object, classes: &[String]) -> bool {
-    classes.is_empty() || classes.iter().any(|class| **class == *object.class)
+fn has_class(object: &Object, classes: &[impl AsRef<str>]) -> bool {
+    classes.is_empty() || classes.iter().any(|class| *class.as_ref() == *object.class)
 }

@@ -21,7 +21,7 @@ impl<'a> Reading<'a> {
         let own = annotations
             .get("coredns.io/hostname")
             .filter(|it| !publishes && !it.trim().is_empty());
-        let mut names = match own.or_else(|| annotations.external("hostname")) {
+        let mut names = match own.or_else(|| annotations.external(self.config, "hostname")) {
             Some(list) => self.listed(list),
             None if !publishes && (is_exposed || is_resolved) => {
                 self.below(&labels(object), &self.config.zones)
@@ -70,7 +70,11 @@ impl<'a> Reading<'a> {
 
     /// Points names to the pods, and gives each pod with a host name a name below them.
     fn pods(&mut self, service: &Service, names: &[Name]) {
-        if let Some(text) = self.object.annotations.external("endpoints-type") {
+        if let Some(text) = self
+            .object
+            .annotations
+            .external(self.config, "endpoints-type")
+        {
             self.bad(
                 Reason::BadTarget,
                 text,
@@ -110,7 +114,7 @@ impl<'a> Reading<'a> {
                 public.extend_from_slice(external);
             }
         }
-        match self.object.annotations.external("access") {
+        match self.object.annotations.external(self.config, "access") {
             Some("public") => public,
             Some("private") => private,
             _ if public.is_empty() => private,

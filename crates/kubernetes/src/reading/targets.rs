@@ -53,7 +53,7 @@ impl Reading<'_> {
     pub(super) fn target_annotation<'o>(&self, object: &'o Object) -> Option<&'o str> {
         object
             .annotations
-            .external("target")
+            .external(self.config, "target")
             .filter(|_| self.config.publish_only)
     }
 

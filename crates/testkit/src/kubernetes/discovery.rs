@@ -21,6 +21,7 @@ const GATEWAY: &str = "gateway.networking.k8s.io";
 pub(super) const KINDS: &[Kind] = &[
     Kind::new("Service", "", "v1"),
     Kind::new("Node", "", "v1"),
+    Kind::new("Namespace", "", "v1"),
     Kind::new("Ingress", "networking.k8s.io", "v1"),
     Kind::new("EndpointSlice", "discovery.k8s.io", "v1"),
     Kind::new("DNSEndpoint", "externaldns.k8s.io", "v1alpha1"),
@@ -61,8 +62,12 @@ impl Kind {
             "" => Some(""),
             rest => rest
                 .strip_prefix("/namespaces/")
-                .filter(|_| self.name != "Node"),
+                .filter(|_| self.is_namespaced()),
         }
+    }
+
+    fn is_namespaced(&self) -> bool {
+        !matches!(self.name, "Node" | "Namespace")
     }
 
     /// The path of its group.
@@ -111,7 +116,7 @@ pub(super) fn document(path: &str, versions: &BTreeMap<&str, &str>) -> Option<Va
                 let short = Vec::from_iter((kind.name == "Service").then_some("svc"));
                 json!({
                     "name": kind.resource(), "kind": kind.name, "shortNames": short,
-                    "namespaced": kind.name != "Node", "verbs": ["get", "list", "watch"],
+                    "namespaced": kind.is_namespaced(), "verbs": ["get", "list", "watch"],
                 })
             }));
             json!({"kind": "APIResourceList", "groupVersion": api, "resources": resources})
