@@ -1,8 +1,11 @@
 //! The whole configuration, typed and checked.
 
+use std::time::Duration;
+
 use crate::address::ListenAddress;
 use crate::directive::ServerBlock;
 use crate::directive::console::Console;
+use crate::directive::errors::ReportLevel;
 use crate::directive::reload::Reload;
 use crate::directive::wan_address::WanAddress;
 use crate::position::Located;
@@ -23,6 +26,10 @@ pub struct Config {
     /// Where the version is told over HTTP. Default `:8081`; from
     /// `COREDNS_VERSION_PORT`.
     pub version: ListenAddress,
+    /// The least severe level that is logged, from `EXTERNAL_DNS_LOG_LEVEL`.
+    pub log_level: Option<ReportLevel>,
+    /// How long a graceful stop may take, from `EXTERNAL_DNS_SHUTDOWN_TIMEOUT`.
+    pub shutdown_timeout: Option<Duration>,
     /// SHA-512 in hexadecimal of every word, imports and environment put in,
     /// without its place: a comment or an empty line changes nothing. The
     /// secrets of clusters change it; with one, it is another in each process.

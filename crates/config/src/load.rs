@@ -25,6 +25,7 @@ use crate::position::Located;
 use crate::position::Position;
 use crate::proxy;
 use crate::review::docker_cluster;
+use crate::review::external_dns_docker;
 use crate::review::listener;
 use crate::review::pool;
 use crate::review::publish;
@@ -159,7 +160,10 @@ fn finish(
     let version = read_version(&env, &start, &mut sink);
     let reload = blocks.iter().find_map(|block| block.reload.clone());
     let console = blocks.iter().rev().find_map(|block| block.console.clone());
+    let process = external_dns_docker::process_settings(&blocks, &env, &mut sink);
     let config = Config {
+        log_level: process.log_level,
+        shutdown_timeout: process.shutdown_timeout,
         digest: digest(&raw, &blocks),
         wan_address: blocks.iter().find_map(|block| block.wan_address.clone()),
         blocks,

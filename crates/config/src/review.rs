@@ -5,6 +5,7 @@
 
 pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;
+pub(crate) mod external_dns_docker;
 pub(crate) mod k8s_gateway;
 pub(crate) mod listener;
 pub(crate) mod pool;

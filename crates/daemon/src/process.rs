@@ -4,12 +4,13 @@ use std::backtrace::Backtrace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use portolan_config::{Config, Loaded};
+use portolan_config::{Config, Loaded, ReportLevel};
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::{BuildInfo, Metrics};
 use prometheus::IntCounter;
 use tokio::runtime::Builder;
+use tracing::Level;
 
 use crate::cli::{LogFormat, Options};
 use crate::version;
@@ -23,6 +24,11 @@ pub(crate) fn start_log(options: &Options, config: &Config) -> anyhow::Result<Lo
         },
         debug: debug(config),
         quiet: options.quiet,
+        threshold: match config.log_level {
+            Some(ReportLevel::Error) => Some(Level::ERROR),
+            Some(ReportLevel::Warning) => Some(Level::WARN),
+            Some(ReportLevel::Info | ReportLevel::Debug) | None => None,
+        },
     })?)
 }
 
@@ -48,12 +54,13 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
     builder
 }
 
-/// Whether a server block asks for debug messages.
+/// Whether the environment or a server block asks for debug messages.
 pub(crate) fn debug(config: &Config) -> bool {
-    config
-        .blocks
-        .iter()
-        .any(|block| block.value.debug.is_some())
+    config.log_level == Some(ReportLevel::Debug)
+        || config
+            .blocks
+            .iter()
+            .any(|block| block.value.debug.is_some())
 }
 
 /// Whether a server block asks for the stack of a panic.

@@ -95,6 +95,8 @@ struct Supervisor {
     pending_command_socket: Option<u16>,
     /// The number of dropped log lines at the last inspection.
     dropped_lines: u64,
+    /// How long a graceful stop may take.
+    shutdown_timeout: Option<Duration>,
 }
 
 /// Serves until told to stop. `settled` is called when the start is over.
@@ -189,6 +191,7 @@ impl Supervisor {
             pending_pid_file: options.pidfile.clone(),
             pending_command_socket: Some(keys.next().map_or(0, |key| key.value.port)),
             dropped_lines: 0,
+            shutdown_timeout: loaded.config.shutdown_timeout,
             origin,
             port: options.port,
             parts,
@@ -434,8 +437,21 @@ impl Supervisor {
         code
     }
 
-    /// Stops: not ready at once, then the lame-duck time, then the drain.
+    /// Stops gracefully, unless that takes longer than the shutdown timeout.
     async fn stop(&self, signals: &mut Signals) -> ExitCode {
+        let stopping = self.stop_gracefully(signals);
+        let Some(limit) = self.shutdown_timeout else {
+            return stopping.await;
+        };
+        let stopped = tokio::time::timeout(limit, stopping).await;
+        stopped.unwrap_or_else(|_| {
+            tracing::warn!(timeout = %GoDuration(limit), "shutdown timeout exceeded, forcing exit");
+            ExitCode::SUCCESS
+        })
+    }
+
+    /// Stops: not ready at once, then the lame-duck time, then the drain.
+    async fn stop_gracefully(&self, signals: &mut Signals) -> ExitCode {
         self.readiness.shut_down();
         let gentle = async {
             let lameduck = self.generation.lameduck;

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
+use tracing::Level;
 use tracing::subscriber::SetGlobalDefaultError;
 use tracing_subscriber::Registry;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -55,6 +56,8 @@ pub struct LogConfig {
     pub debug: bool,
     /// Leave out the banner.
     pub quiet: bool,
+    /// Leave out every line that is less severe than this, whatever its target.
+    pub threshold: Option<Level>,
 }
 
 /// The form of a log line.
@@ -184,16 +187,22 @@ fn targets(config: LogConfig) -> Targets {
     } else {
         LevelFilter::INFO
     };
+    let threshold = config
+        .threshold
+        .map_or(LevelFilter::TRACE, LevelFilter::from_level);
     Targets::new()
-        .with_default(LevelFilter::WARN)
-        .with_targets([
-            // A target is matched by its beginning: this is every crate of ours.
-            ("portolan", ours),
-            (PLUGIN_TARGET, ours),
-            (QUERY_TARGET, LevelFilter::INFO),
-            (BANNER_TARGET, banner),
-            // It calls an error what any stranger can cause; what matters of it
-            // is told by the cluster.
-            ("memberlist", LevelFilter::OFF),
-        ])
+        .with_default(LevelFilter::WARN.min(threshold))
+        .with_targets(
+            [
+                // A target is matched by its beginning: this is every crate of ours.
+                ("portolan", ours),
+                (PLUGIN_TARGET, ours),
+                (QUERY_TARGET, LevelFilter::INFO),
+                (BANNER_TARGET, banner),
+                // It calls an error what any stranger can cause; what matters of it
+                // is told by the cluster.
+                ("memberlist", LevelFilter::OFF),
+            ]
+            .map(|(target, level)| (target, level.min(threshold))),
+        )
 }

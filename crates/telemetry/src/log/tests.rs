@@ -243,6 +243,7 @@ const TEXT: LogConfig = LogConfig {
     format: LogFormat::Text,
     debug: false,
     quiet: false,
+    threshold: None,
 };
 
 /// All that `say` logs, parsed.

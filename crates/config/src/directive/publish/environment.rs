@@ -49,7 +49,7 @@ const FIELDS: [&str; 9] = [
 ];
 
 /// The flags that are read and belong to no server.
-const COMMON: [&str; 8] = [
+const COMMON: [&str; 11] = [
     "owner-id",
     "interval",
     "debounce",
@@ -58,6 +58,11 @@ const COMMON: [&str; 8] = [
     "reconcile-backoff-max",
     "docker-host",
     "health-port",
+    // These two are read by `review::external_dns_docker`.
+    "log-level",
+    "shutdown-timeout",
+    // A failed check never ends this server, so there is nothing to skip.
+    "skip-preflight",
 ];
 
 /// The owner of whoever has not chosen one.
