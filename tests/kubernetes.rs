@@ -4,6 +4,7 @@ mod client;
 mod configuration;
 mod credentials;
 mod explain;
+mod import;
 mod ingresses;
 mod kubectl;
 mod outage;

@@ -2,13 +2,18 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_testkit::process::Launch;
+use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
 use super::peer::Kind;
 use super::peer::SECRET;
 use super::site::container;
+use crate::cli::site::BINARY;
+use crate::cli::site::Ports;
 use crate::cli::site::Site;
+use crate::cli::site::run;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
@@ -83,7 +88,7 @@ fn the_default_owner_is_warned_of_when_it_is_written_out() -> anyhow::Result<()>
         ("EXTERNAL_DNS_RFC2136_ZONE", "example.org"),
         ("EXTERNAL_DNS_OWNER_ID", "external-dns-docker"),
     ];
-    let mut command = std::process::Command::new(crate::cli::site::BINARY);
+    let mut command = std::process::Command::new(BINARY);
     let output = command.arg("check").env_clear().envs(variables).output()?;
     let said = String::from_utf8([output.stdout, output.stderr].concat())?;
     ensure!(said.contains("hosts that share a zone"), "{said}");
@@ -93,7 +98,7 @@ fn the_default_owner_is_warned_of_when_it_is_written_out() -> anyhow::Result<()>
 #[test]
 fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
     let run = |name: &str, value: &str| {
-        let mut command = std::process::Command::new(crate::cli::site::BINARY);
+        let mut command = std::process::Command::new(BINARY);
         command.args(["check"]);
         let variables = [
             ("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1"),
@@ -139,5 +144,90 @@ fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
     }
     let (is_good, said) = run("EXTERNAL_DNS_ONCE", "false")?;
     ensure!(is_good, "{said}");
+    Ok(())
+}
+
+#[test]
+fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -> anyhow::Result<()>
+{
+    let engine = FakeEngine::apart()?;
+    let corefile = COREFILE.replace(
+        " bind",
+        " health 127.0.0.1:@health {\n lameduck 1h\n }\n bind",
+    );
+    for (level, wanted) in [
+        ("debug", "DEBUG INFO WARN ERROR"),
+        ("WARN", "WARN ERROR"),
+        ("error", "ERROR"),
+    ] {
+        let ports = Ports::choose();
+        let mut process = Launch::new(BINARY)
+            .corefile(&ports.fill(&corefile))
+            .env("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1")
+            .env("EXTERNAL_DNS_RFC2136_PORT", &free_port().to_string())
+            .env("EXTERNAL_DNS_RFC2136_ZONE", "example.org")
+            .env("EXTERNAL_DNS_DOCKER_HOST", &engine.host())
+            .env("EXTERNAL_DNS_HEALTH_PORT", "0")
+            .env("EXTERNAL_DNS_DEBOUNCE", "0s")
+            .env("EXTERNAL_DNS_LOG_LEVEL", level)
+            .env("EXTERNAL_DNS_SHUTDOWN_TIMEOUT", "100ms")
+            .env("EXTERNAL_DNS_SKIP_PREFLIGHT", "true")
+            .start()?;
+        process.wait_for_line("reconciliation failed")?;
+        wait_for(|| http::get(ports.health, "/health").ok()).context("no response")?;
+        process.signal(Signal::SIGTERM)?;
+        ensure!(process.wait()?.success());
+        let log = process.lines().join("\n");
+        let levels = ["DEBUG", "INFO", "WARN", "ERROR"].into_iter();
+        let found = levels.filter(|it| log.contains(&format!("\"level\":\"{it}\"")));
+        ensure!(Vec::from_iter(found).join(" ") == wanted, "{level}: {log}");
+        ensure!(
+            log.contains("shutdown timeout exceeded") == (level != "error"),
+            "{log}"
+        );
+        ensure!(!log.contains("is not known"), "{log}");
+    }
+    Ok(())
+}
+
+#[test]
+fn an_invalid_log_level_or_shutdown_timeout_is_only_a_warning() -> anyhow::Result<()> {
+    let variables = [
+        ("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1"),
+        ("EXTERNAL_DNS_RFC2136_ZONE", "example.org"),
+        ("EXTERNAL_DNS_LOG_LEVEL", "loud"),
+        ("EXTERNAL_DNS_SHUTDOWN_TIMEOUT", "30"),
+    ];
+    let mut command = std::process::Command::new(BINARY);
+    let output = command.arg("check").env_clear().envs(variables).output()?;
+    let said = String::from_utf8(output.stderr)?;
+    ensure!(output.status.success(), "{said}");
+    ensure!(
+        said.contains("LOG_LEVEL is invalid") && said.contains("TIMEOUT is invalid"),
+        "{said}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_flag_of_external_dns_docker_is_answered_with_its_equivalent() -> anyhow::Result<()> {
+    for (line, advice) in [
+        ("--rfc2136-host=192.0.2.53", "EXTERNAL_DNS_RFC2136_HOST"),
+        ("-health-port 8080", "EXTERNAL_DNS_HEALTH_PORT"),
+        (
+            "--rfc2136-tsig-secret c2VjcmV0 --dry-run",
+            "EXTERNAL_DNS_DRY_RUN=true",
+        ),
+        ("serve --once", "portolan publish --once"),
+        ("--docker-tls-ca=ca.pem", "DOCKER_CERT_PATH"),
+    ] {
+        let line = format!("-conf missing {line}");
+        let ended = run(&Vec::from_iter(line.split(' ')), &[])?;
+        ended.ensure_code(2)?;
+        ensure!(
+            ended.stderr.contains(advice) && !ended.stderr.contains("c2VjcmV0"),
+            "{ended:?}"
+        );
+    }
     Ok(())
 }

@@ -247,6 +247,12 @@ pub(crate) struct PublishArgs {
     /// With --once or --withdraw: say what would be done, and do nothing
     #[arg(long, requires = "alone")]
     pub(crate) dry_run: bool,
+    /// Take over the existing records of these names; with --once, without a server
+    #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with = "withdraw")]
+    pub(crate) take_over: Vec<String>,
+    /// With --take-over: only at this publisher
+    #[arg(long, value_name = "NAME", requires = "take_over")]
+    pub(crate) publisher: Option<String>,
     /// What to do; list the names if nothing is said.
     #[command(subcommand)]
     pub(crate) action: Option<PublishAction>,
@@ -274,6 +280,24 @@ pub(crate) enum Import {
     /// Read the flags of a-healthy-dns
     #[command(name = "a-healthy-dns")]
     AHealthyDns(HealthyFlags),
+    /// Read the flags, the Helm values or the Deployment of external-dns
+    #[command(name = "external-dns")]
+    ExternalDns(ExternalDnsArgs),
+}
+
+/// The configuration of external-dns.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ExternalDnsArgs {
+    /// A YAML file with Helm values, a Flux release or a Deployment; `-` reads standard input
+    #[arg(short = 'f', long, value_name = "FILE")]
+    pub(crate) values: Option<String>,
+    /// That file, without --values, and then flags of external-dns, which add to it
+    #[arg(
+        value_name = "FILE|FLAGS",
+        trailing_var_arg = true,
+        allow_hyphen_values = true
+    )]
+    pub(crate) arguments: Vec<String>,
 }
 
 /// The flags of a-healthy-dns.
@@ -303,10 +327,10 @@ pub(crate) struct HealthyFlags {
     /// Only `debug` changes something
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// Not read: a comment says how to make a new key
+    /// The PEM file of the key that signs the zone
     #[arg(long, value_name = "FILE")]
     pub(crate) priv_key_path: Option<String>,
-    /// Not used
+    /// The algorithm of that key [default: RSASHA256]
     #[arg(long, value_name = "ALGORITHM")]
     pub(crate) priv_key_alg: Option<String>,
 }

@@ -6,11 +6,11 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use portolan_proto::Name;
 use serde_json::Value;
 
-use crate::cli::{HealthyFlags, Import};
+use crate::cli::HealthyFlags;
 use crate::terminal::complain;
 
 /// The Corefile that does what the flags say. Its warnings go to standard error.
-pub(crate) fn corefile(Import::AHealthyDns(flags): &Import) -> anyhow::Result<String> {
+pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
     let zone = name(&flags.hosted_zone).context("--hosted-zone")?;
     let aliases = names(&flags.alias_zones).context("--alias-zones")?;
     let servers = names(&flags.ns).context("--ns")?;

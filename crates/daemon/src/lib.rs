@@ -20,6 +20,8 @@ mod console;
 mod convert;
 mod dnssec;
 mod dnstap;
+mod external_dns;
+mod external_dns_docker;
 mod failures;
 mod flush;
 mod generation;
@@ -60,12 +62,16 @@ use std::process::ExitCode;
 use portolan_telemetry::admin::Method;
 
 use crate::ask::{ask, ask_or_socket};
-use crate::cli::{Cli, Command, DnssecAction};
+use crate::cli::{Cli, Command, DnssecAction, Import};
 use crate::terminal::{complain, print};
 
 /// Runs the program with the arguments of the process. A server calls `settled` once, when its
 /// start is over.
 pub fn main(settled: fn()) -> ExitCode {
+    if let Some(advice) = external_dns_docker::advice(std::env::args_os()) {
+        complain(&advice);
+        return ExitCode::from(2);
+    }
     let cli = match Cli::read(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => {
@@ -123,7 +129,11 @@ pub fn main(settled: fn()) -> ExitCode {
         Some(Command::Pools(asker)) => pools::command(&cli.options, asker),
         Some(Command::Wan(asker)) => wan::command(&cli.options, asker),
         Some(Command::Import(from)) => {
-            report(import::corefile(from).map(|text| terminal::print_verbatim(&text)))
+            let corefile = match from {
+                Import::AHealthyDns(flags) => import::corefile(flags),
+                Import::ExternalDns(args) => external_dns::import(args),
+            };
+            report(corefile.map(|text| terminal::print_verbatim(&text)))
         }
         Some(Command::Top(args)) => top::top(&cli.options, args),
         Some(Command::Completions { shell }) => {

@@ -1,0 +1,67 @@
+//! `portolan import external-dns`: a Corefile from flags, Helm values or a manifest.
+//!
+//! Every input is reduced to [`Flags`]. The translation takes the flags that it knows out of
+//! them, and reports the rest by name. Secrets are never taken, so they cannot be printed.
+
+mod container;
+mod draft;
+mod flags;
+mod helm;
+mod leftovers;
+mod manifest;
+mod node;
+mod provider;
+mod publisher;
+mod sources;
+
+use std::fs::File;
+
+use anyhow::Context as _;
+
+use self::draft::Draft;
+use self::flags::Flags;
+use crate::cli::ExternalDnsArgs;
+use crate::terminal::complain;
+
+const MAX_FILE_SIZE: u64 = 4 << 20;
+
+/// Returns the Corefile. What is not translated also goes to standard error.
+pub(crate) fn import(args: &ExternalDnsArgs) -> anyhow::Result<String> {
+    let (file, arguments) = match args.arguments.split_first() {
+        Some((first, rest)) if args.values.is_none() && is_file(first) => (Some(first), rest),
+        _ => (args.values.as_ref(), args.arguments.as_slice()),
+    };
+    let environment = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    let (mut flags, mut draft) = (Flags::new(environment.collect()), Draft::default());
+    if let Some(file) = file {
+        read(file)
+            .and_then(|text| manifest::read(&text, &mut flags, &mut draft))
+            .with_context(|| file.clone())?;
+    }
+    flags.add_arguments(arguments)?;
+    flags.add_flags_from_variables();
+
+    let provider = provider::translate(&mut flags, &mut draft)?;
+    sources::translate(&mut flags, &mut draft)?;
+    publisher::translate(provider, &mut flags, &mut draft)?;
+    leftovers::report(flags, &mut draft);
+    draft.check()?;
+    for note in draft.notes() {
+        complain(&note);
+    }
+    Ok(draft.corefile())
+}
+
+fn is_file(argument: &str) -> bool {
+    argument == "-" || !argument.starts_with('-')
+}
+
+/// Reads a file or a pipe, such as the one that `<(kubectl get ...)` names.
+fn read(file: &str) -> anyhow::Result<String> {
+    let bytes = match file {
+        "-" => portolan_text::file::read_to_limit(std::io::stdin(), MAX_FILE_SIZE)?,
+        _ => portolan_text::file::read_to_limit(File::open(file)?, MAX_FILE_SIZE)?,
+    };
+    Ok(portolan_config::text_of(bytes))
+}

@@ -1,0 +1,55 @@
+//! The arguments and the environment of a container.
+
+use super::draft::Draft;
+use super::flags::Flags;
+use super::node::Node;
+
+/// Returns whether a container runs external-dns, and not one of its webhooks.
+pub(super) fn is_external_dns(container: Node<'_>) -> anyhow::Result<bool> {
+    let is_provider = |it: &&str| it.split('=').next() == Some("--provider");
+    let mut has_provider = arguments(container)?.iter().any(is_provider);
+    for variable in container.at("env")?.items() {
+        has_provider |= variable.at("name")?.text() == Some("EXTERNAL_DNS_PROVIDER");
+    }
+    let image = container.at("image")?.text().unwrap_or_default();
+    let image = image
+        .rsplit('/')
+        .next()
+        .and_then(|it| it.split([':', '@']).next());
+    let has_source = arguments(container)?
+        .iter()
+        .any(|it| it.starts_with("--source"));
+    Ok(image == Some("external-dns") || has_provider && has_source)
+}
+
+/// Reads the flags and variables of a container.
+pub(super) fn read(
+    container: Node<'_>,
+    flags: &mut Flags,
+    draft: &mut Draft,
+) -> anyhow::Result<()> {
+    flags.add_arguments(&arguments(container)?)?;
+    read_variables(container.at("env")?, flags)?;
+    if container.at("envFrom")?.is_set()? {
+        draft.hold_for_unread("envFrom");
+    }
+    Ok(())
+}
+
+/// Reads a list of variables in the form of a container's `env`.
+pub(super) fn read_variables(list: Node<'_>, flags: &mut Flags) -> anyhow::Result<()> {
+    for variable in list.items() {
+        let is_indirect = variable.at("valueFrom")?.is_set()?;
+        let value = variable.at("value")?.text().unwrap_or_default();
+        if let Some(name) = variable.at("name")?.text() {
+            flags.add_variable(name, Some(value).filter(|_| !is_indirect));
+        }
+    }
+    Ok(())
+}
+
+/// Returns `command` without the program, and `args`.
+fn arguments(container: Node<'_>) -> anyhow::Result<Vec<&str>> {
+    let command = container.at("command")?.texts().into_iter().skip(1);
+    Ok(command.chain(container.at("args")?.texts()).collect())
+}

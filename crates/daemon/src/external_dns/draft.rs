@@ -1,0 +1,145 @@
+//! The Corefile that is being written, and the notes about it.
+
+use anyhow::anyhow;
+use portolan_config::{Options, load_corefile};
+
+/// The parts of the Corefile.
+#[derive(Default)]
+pub(super) struct Draft {
+    /// The properties of `k8s_gateway`.
+    pub(super) gateway: Properties,
+    /// The arguments of `publish`.
+    pub(super) provider: Vec<String>,
+    /// The properties of `publish`.
+    pub(super) publish: Properties,
+    /// Further directives of the server block.
+    pub(super) directives: Vec<&'static str>,
+    /// Whether external-dns ran with `--dry-run`.
+    pub(super) is_dry_run: bool,
+    /// The properties of `publish` that name files, which need not exist during the import.
+    pub(super) files: Properties,
+    notes: Vec<String>,
+    /// The reasons why the Corefile may publish more than external-dns did.
+    holds: Vec<String>,
+}
+
+/// The lines between the braces of a directive.
+#[derive(Default)]
+pub(super) struct Properties(Vec<String>);
+
+/// The name of the publisher in the overlay of the Kubernetes deployment.
+pub(super) const PUBLISHER: &str = "public";
+
+/// The variable that holds the token or the key of that publisher.
+pub(super) const SECRET_VARIABLE: &str = "PORTOLAN_PUBLIC_SECRET";
+
+// === impl Draft ===
+
+impl Draft {
+    /// Reports something that the user has to know or to do.
+    pub(super) fn note(&mut self, text: impl Into<String>) {
+        self.notes.push(text.into());
+    }
+
+    /// Reports something that may publish more names, and puts the publisher into a dry run.
+    pub(super) fn hold(&mut self, text: impl Into<String>) {
+        self.holds.push(text.into());
+    }
+
+    /// Reports a field that refers to settings in the cluster.
+    pub(super) fn hold_for_unread(&mut self, field: &str) {
+        self.hold(format!(
+            "{field} is not read. If it sets filters, add their flags after the name of the file."
+        ));
+    }
+
+    /// Returns all notes, with those that need a decision last.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let holds = self.holds.iter().map(|it| format!("Not translated: {it}"));
+        let mut notes: Vec<String> = self.notes.iter().cloned().chain(holds).collect();
+        if !self.holds.is_empty() {
+            notes.push(
+                "The Corefile has 'dry_run', because it may publish other records than \
+                 external-dns did. Review the planned changes in the log, then remove it."
+                    .to_owned(),
+            );
+        }
+        notes
+    }
+
+    /// Loads the Corefile, with a placeholder for the secret, and notes its warnings.
+    pub(super) fn check(&mut self) -> anyhow::Result<()> {
+        let options = Options {
+            default_port: None,
+            env: &|name: &str| (name == SECRET_VARIABLE).then(|| "AAAA".repeat(11)),
+        };
+        let text = self.server_block(&Properties::default());
+        let loaded = load_corefile("Corefile", &text, &options).map_err(|errors| {
+            let messages = errors.iter().map(|error| {
+                let line = text
+                    .lines()
+                    .zip(1..)
+                    .find(|it| it.1 == error.position().line);
+                let line = line.map(|it| it.0.trim()).unwrap_or_default();
+                format!(
+                    "a flag translates to '{line}', which is invalid: {}",
+                    error.message()
+                )
+            });
+            anyhow!(messages.collect::<Vec<_>>().join("\n"))
+        })?;
+        self.notes
+            .extend(loaded.warnings.into_iter().map(|it| it.message));
+        Ok(())
+    }
+
+    /// Returns the Corefile, with the notes as comments.
+    pub(super) fn corefile(&self) -> String {
+        let mut lines: Vec<String> = self.notes().iter().map(|it| format!("# {it}")).collect();
+        lines.push(self.server_block(&self.files));
+        lines.join("\n")
+    }
+
+    /// The block is for the root zone, so that `k8s_gateway` reads the names of all domains.
+    fn server_block(&self, files: &Properties) -> String {
+        let indent = |line: &String| format!("        {line}");
+        let mut lines = vec![".:1053 {\n    bind 127.0.0.1\n    k8s_gateway {".to_owned()];
+        lines.extend(self.gateway.0.iter().map(indent));
+        lines.push(format!("    }}\n    publish {} {{", words(&self.provider)));
+        lines.extend(self.publish.0.iter().chain(&files.0).map(indent));
+        if self.is_dry_run || !self.holds.is_empty() {
+            lines.push("        dry_run".to_owned());
+        }
+        lines.push("    }\n".to_owned());
+        lines.extend(self.directives.iter().map(|it| format!("    {it}")));
+        lines.push("    ready :8181\n    prometheus :9153\n    reload\n}".to_owned());
+        lines.join("\n")
+    }
+}
+
+// === impl Properties ===
+
+impl Properties {
+    /// Adds a property without arguments.
+    pub(super) fn add_flag(&mut self, name: &str) {
+        self.0.push(name.to_owned());
+    }
+
+    /// Adds a property, unless there are no arguments for it.
+    pub(super) fn add(&mut self, name: &str, arguments: impl IntoIterator<Item = impl AsRef<str>>) {
+        let arguments = words(arguments);
+        if !arguments.is_empty() {
+            self.0.push(format!("{name} {arguments}"));
+        }
+    }
+}
+
+/// Joins words, and quotes those that need it. [`super::flags`] refuses what quotes cannot hold.
+fn words(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/=".contains(c);
+    let quoted = words.into_iter().map(|word| match word.as_ref() {
+        word if !word.is_empty() && word.chars().all(is_plain) => word.to_owned(),
+        word => format!("\"{word}\""),
+    });
+    quoted.collect::<Vec<_>>().join(" ")
+}

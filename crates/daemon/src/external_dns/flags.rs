@@ -1,0 +1,232 @@
+//! The flags of one instance of external-dns, and the variables that their values refer to.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+
+/// The flags that have not been translated yet.
+pub(super) struct Flags {
+    /// The values by name, without dashes. A flag without a value has `None`.
+    given: BTreeMap<String, Vec<Option<String>>>,
+    /// The environment of this process, and over it that of the container. A variable whose value
+    /// comes from a Secret or a ConfigMap has `None`.
+    variables: BTreeMap<String, Option<String>>,
+}
+
+const VARIABLE_PREFIX: &str = "EXTERNAL_DNS_";
+
+/// Variables whose names end in these are never substituted.
+const SECRET_SUFFIXES: [&str; 5] = ["SECRET", "TOKEN", "KEY", "PASSWORD", "_PAT"];
+
+const MAX_VALUE_LENGTH: usize = 4_096;
+
+// === impl Flags ===
+
+impl Flags {
+    /// Starts without flags, in the environment of this process.
+    pub(super) fn new(environment: Vec<(String, String)>) -> Self {
+        let variables = environment.into_iter();
+        Self {
+            given: BTreeMap::new(),
+            variables: variables.map(|(name, value)| (name, Some(value))).collect(),
+        }
+    }
+
+    /// Adds one value of a flag.
+    pub(super) fn add(&mut self, name: &str, value: Option<&str>) {
+        let values = self.given.entry(name.to_owned()).or_default();
+        values.push(value.map(str::to_owned));
+    }
+
+    /// Adds a command line: `--name=value`, `--name value`, `--name` and `--no-name`.
+    pub(super) fn add_arguments(&mut self, arguments: &[impl AsRef<str>]) -> anyhow::Result<()> {
+        let arguments = arguments.iter().map(AsRef::as_ref).zip(1_usize..);
+        let mut arguments = arguments.filter(|it| !it.0.is_empty()).peekable();
+        while let Some((argument, number)) = arguments.next() {
+            // The argument is not quoted, since it may be a secret.
+            let (name, value) = split(argument).with_context(|| {
+                format!("argument {number} of external-dns is not a flag: write --NAME=VALUE")
+            })?;
+            if let (Some(name), None) = (name.strip_prefix("no-"), value) {
+                self.add(name, Some("false"));
+                continue;
+            }
+            let next = || arguments.next_if(|it| split(it.0).is_none()).map(|it| it.0);
+            self.add(name, value.or_else(next));
+        }
+        Ok(())
+    }
+
+    /// Adds a variable of the container. `None` keeps the value that this process has.
+    pub(super) fn add_variable(&mut self, name: &str, value: Option<&str>) {
+        let known = self.variables.entry(name.to_owned()).or_default();
+        if let Some(value) = value {
+            *known = Some(value.to_owned());
+        }
+    }
+
+    /// Adds the flags that `EXTERNAL_DNS_*` variables set, unless they are given as flags.
+    pub(super) fn add_flags_from_variables(&mut self) {
+        for (variable, value) in &self.variables {
+            let Some(name) = variable.strip_prefix(VARIABLE_PREFIX) else {
+                continue;
+            };
+            let values = match value {
+                // The values of a repeatable flag are separated by line breaks.
+                Some(text) => text.lines().map(|line| Some(line.to_owned())).collect(),
+                None => vec![Some(format!("$({variable})"))],
+            };
+            let name = name.to_ascii_lowercase().replace('_', "-");
+            self.given.entry(name).or_insert(values);
+        }
+    }
+
+    /// Returns whether a flag is given.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.given.contains_key(name)
+    }
+
+    /// Returns whether a variable is set, even to a value that is not known.
+    pub(super) fn has_variable(&self, name: &str) -> bool {
+        self.variables.contains_key(name)
+    }
+
+    /// Removes a flag without reading it, and returns whether it had an effect.
+    pub(super) fn discard(&mut self, name: &str) -> bool {
+        let values = self.given.remove(name).unwrap_or_default();
+        let is_off = |value: &str| value.is_empty() || boolean(value) == Some(false);
+        values.iter().any(|it| !it.as_deref().is_some_and(is_off))
+    }
+
+    /// Removes a flag, and returns its last value unless that is empty.
+    pub(super) fn take(&mut self, name: &str) -> anyhow::Result<Option<String>> {
+        let last = self.given.remove(name).and_then(|mut values| values.pop());
+        let last = last.map(|value| self.resolve(name, value)).transpose()?;
+        Ok(last.filter(|value| !value.is_empty()))
+    }
+
+    /// Removes a repeatable flag, and returns its values, each once.
+    pub(super) fn take_all(&mut self, name: &str) -> anyhow::Result<Vec<String>> {
+        let mut all = Vec::new();
+        for value in self.given.remove(name).unwrap_or_default() {
+            let value = self.resolve(name, value)?;
+            ensure!(
+                !value.contains([',', ' ']),
+                "--{name}: external-dns does not split a value at commas or spaces; repeat the flag"
+            );
+            if !value.is_empty() && !all.contains(&value) {
+                all.push(value);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Removes a boolean flag, and returns whether it is set.
+    pub(super) fn take_switch(&mut self, name: &str) -> anyhow::Result<bool> {
+        match self.given.remove(name).and_then(|mut values| values.pop()) {
+            None => Ok(false),
+            Some(None) => Ok(true),
+            Some(value) => boolean(&self.resolve(name, value)?)
+                .with_context(|| format!("--{name}: write true or false")),
+        }
+    }
+
+    /// Removes a flag, and returns its duration. A bare number means seconds.
+    pub(super) fn take_duration(&mut self, name: &str) -> anyhow::Result<Option<Duration>> {
+        let parse = |text: String| {
+            let seconds = text.parse().map(Duration::from_secs);
+            let duration = seconds.or_else(|_| humantime::parse_duration(&text)).ok();
+            duration.with_context(|| format!("--{name}: write a duration such as 30s or 1m30s"))
+        };
+        self.take(name)?.map(parse).transpose()
+    }
+
+    /// Returns the names of the flags that are left.
+    pub(super) fn into_names(self) -> impl Iterator<Item = String> {
+        let given = self.given.into_iter();
+        given.filter(|it| !it.1.is_empty()).map(|it| it.0)
+    }
+
+    /// Substitutes the variables in a value, and checks that a Corefile can hold it.
+    fn resolve(&self, name: &str, value: Option<String>) -> anyhow::Result<String> {
+        let value = value.with_context(|| format!("--{name} needs a value"))?;
+        let value = self.substitute(&value).context(format!("--{name}"))?;
+        ensure!(
+            !["{{", "${", "{$", "{%"].iter().any(|it| value.contains(it)),
+            "--{name}: the value contains a template; replace it, or import the Deployment that \
+             runs in the cluster"
+        );
+        ensure!(
+            !value.contains(|c: char| c.is_control() || c == '"') && !value.ends_with('\\'),
+            "--{name}: remove the quotation mark, control character or final backslash"
+        );
+        Ok(value.trim().to_owned())
+    }
+
+    /// Substitutes `$(NAME)` as Kubernetes does, and `${NAME}` and `${NAME:=default}` as Flux does.
+    fn substitute(&self, text: &str) -> anyhow::Result<String> {
+        let (mut result, mut rest) = (String::new(), text);
+        loop {
+            ensure!(
+                result.len() + rest.len() <= MAX_VALUE_LENGTH,
+                "the value is longer than {MAX_VALUE_LENGTH} bytes"
+            );
+            let Some((before, after)) = rest.split_once('$') else {
+                return Ok(result + rest);
+            };
+            result.push_str(before);
+            let Some((name, default, after)) = reference(after) else {
+                result.push('$');
+                rest = after;
+                continue;
+            };
+            let upper = name.to_ascii_uppercase();
+            if SECRET_SUFFIXES.iter().any(|it| upper.ends_with(it)) {
+                bail!(
+                    "the variable {name} may be a secret and is not read; write the value itself"
+                );
+            }
+            let value = self.variables.get(name).and_then(Option::as_deref);
+            let value = value.filter(|it| !it.is_empty()).or(default);
+            result.push_str(value.with_context(|| {
+                format!("the value of {name} is not known; run '{name}=VALUE portolan import ...'")
+            })?);
+            rest = after;
+        }
+    }
+}
+
+/// Returns whether a text can be the name of a flag, and so can be shown.
+pub(super) fn is_flag_name(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    (1..=64).contains(&text.len()) && text.chars().all(is_allowed)
+}
+
+/// Splits a flag into its name and its value.
+fn split(argument: &str) -> Option<(&str, Option<&str>)> {
+    let flag = argument.strip_prefix("--")?;
+    let parts = flag.split_once('=');
+    let (name, value) = parts.map_or((flag, None), |(name, value)| (name, Some(value)));
+    is_flag_name(name).then_some((name, value))
+}
+
+/// Splits the text after a `$` into the name of a variable, its default and the rest.
+fn reference(text: &str) -> Option<(&str, Option<&str>, &str)> {
+    let (body, rest) = match text.strip_prefix('(') {
+        Some(text) => text.split_once(')')?,
+        None => text.strip_prefix('{')?.split_once('}')?,
+    };
+    let parts = body.split_once(":=").or_else(|| body.split_once(":-"));
+    let (name, default) = parts.map_or((body, None), |(name, default)| (name, Some(default)));
+    let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    is_name.then_some((name, default, rest))
+}
+
+fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "1" | "t" | "true" => Some(true),
+        "0" | "f" | "false" => Some(false),
+        _ => None,
+    }
+}

@@ -1,0 +1,184 @@
+//! The flags that the official Helm chart and Bitnami's make of their values.
+
+use anyhow::ensure;
+
+use super::container;
+use super::draft::Draft;
+use super::flags::{Flags, is_flag_name};
+use super::node::Node;
+
+/// The values that become flags. A list repeats its flag.
+const FLAGS: &[(&str, &str)] = &[
+    ("provider", "provider"),
+    ("provider.name", "provider"),
+    ("sources", "source"),
+    ("policy", "policy"),
+    ("registry", "registry"),
+    ("interval", "interval"),
+    ("logLevel", "log-level"),
+    ("txtOwnerId", "txt-owner-id"),
+    ("txtPrefix", "txt-prefix"),
+    ("txtSuffix", "txt-suffix"),
+    ("domainFilters", "domain-filter"),
+    ("excludeDomains", "exclude-domains"),
+    ("labelFilter", "label-filter"),
+    ("annotationFilter", "annotation-filter"),
+    ("annotationPrefix", "annotation-prefix"),
+    ("gatewayNamespace", "gateway-namespace"),
+    ("managedRecordTypes", "managed-record-types"),
+    // Only Bitnami's chart has the following ones.
+    ("namespace", "namespace"),
+    ("dryRun", "dry-run"),
+    ("regexDomainFilter", "regex-domain-filter"),
+    ("regexDomainExclusion", "regex-domain-exclusion"),
+    ("zoneIdFilters", "zone-id-filter"),
+    ("zoneNameFilters", "zone-name-filter"),
+    ("ingressClassFilters", "ingress-class"),
+    ("serviceTypeFilter", "service-type-filter"),
+    ("managedRecordTypesFilters", "managed-record-types"),
+    ("fqdnTemplates", "fqdn-template"),
+    ("ignoreHostnameAnnotation", "ignore-hostname-annotation"),
+    ("publishInternalServices", "publish-internal-services"),
+    ("publishHostIP", "publish-host-ip"),
+    ("crd.apiversion", "crd-source-apiversion"),
+    ("crd.kind", "crd-source-kind"),
+    ("txtEncrypt.enabled", "txt-encrypt-enabled"),
+    ("cloudflare.proxied", "cloudflare-proxied"),
+    ("rfc2136.host", "rfc2136-host"),
+    ("rfc2136.port", "rfc2136-port"),
+    ("rfc2136.zone", "rfc2136-zone"),
+    ("rfc2136.zones", "rfc2136-zone"),
+    ("rfc2136.minTTL", "rfc2136-min-ttl"),
+    ("rfc2136.tsigKeyname", "rfc2136-tsig-keyname"),
+    ("rfc2136.tsigSecretAlg", "rfc2136-tsig-secret-alg"),
+    ("rfc2136.useTLS", "rfc2136-use-tls"),
+    ("rfc2136.rfc3645Enabled", "rfc2136-gss-tsig"),
+];
+
+/// The values that refer to variables in a Secret or a `ConfigMap`.
+const UNREAD: [&str; 3] = ["envFrom", "extraEnvVarsCM", "extraEnvVarsSecret"];
+
+/// The other values that are read.
+const READ: [&str; 8] = [
+    "args",
+    "extraArgs",
+    "env",
+    "extraEnvVars",
+    "namespaced",
+    "namespaceOverride",
+    "sourceNamespace",
+    "watchReleaseNamespace",
+];
+
+/// Reads the values of a release, whose namespace may be known.
+pub(super) fn read(
+    values: Node<'_>,
+    namespace: Option<&str>,
+    flags: &mut Flags,
+    draft: &mut Draft,
+) -> anyhow::Result<()> {
+    let subchart = values.at("external-dns")?;
+    let values = if subchart.is_set()? { subchart } else { values };
+    if values.at("args")?.is_set()? {
+        flags.add_arguments(&values.at("args")?.texts())?;
+    } else {
+        add_defaults(values, namespace, flags, draft)?;
+        for (path, flag) in FLAGS {
+            for text in values.at(path)?.texts() {
+                flags.add(flag, Some(text));
+            }
+        }
+        add_extra_arguments(values.at("extraArgs")?, flags)?;
+    }
+    for key in ["env", "extraEnvVars"] {
+        container::read_variables(values.at(key)?, flags)?;
+    }
+    report_other_values(values, draft)
+}
+
+/// Adds the flags that the charts set without being asked, or from the release.
+fn add_defaults(
+    values: Node<'_>,
+    namespace: Option<&str>,
+    flags: &mut Flags,
+    draft: &mut Draft,
+) -> anyhow::Result<()> {
+    flags.add("policy", Some("upsert-only"));
+    if !values.at("sources")?.is_set()? {
+        flags.add("source", Some("service"));
+        flags.add("source", Some("ingress"));
+    }
+    if values.at("namespaced")?.is_set()? || values.at("watchReleaseNamespace")?.is_set()? {
+        let source = values.at("sourceNamespace")?.text();
+        let namespace = source
+            .or(values.at("namespaceOverride")?.text())
+            .or(namespace);
+        // A reference, so that the user is asked for the namespace if no flag gives it.
+        flags.add("namespace", namespace.or(Some("${RELEASE_NAMESPACE}")));
+    }
+    if values.at("provider")?.text() == Some("cloudflare")
+        && values.at("cloudflare")?.is_set()?
+        && values.at("cloudflare.proxied")?.text().is_none()
+    {
+        flags.add("cloudflare-proxied", None);
+        draft.note(
+            "The value 'cloudflare' belongs to Bitnami's chart, which proxies by default. Remove \
+             'proxied' if you use the official chart.",
+        );
+    }
+    Ok(())
+}
+
+/// Adds `extraArgs`, which is a list of arguments or a map from flags to values.
+fn add_extra_arguments(extra: Node<'_>, flags: &mut Flags) -> anyhow::Result<()> {
+    flags.add_arguments(&extra.texts())?;
+    for (name, value) in extra.entries()? {
+        ensure!(
+            is_flag_name(name) && !name.starts_with('-'),
+            "extraArgs: write each key as the name of a flag, without the leading dashes"
+        );
+        match value.texts().as_slice() {
+            [] => flags.add_arguments(&[format!("--{name}")])?,
+            texts => {
+                for text in texts {
+                    flags.add(name, Some(text));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn report_other_values(values: Node<'_>, draft: &mut Draft) -> anyhow::Result<()> {
+    let mut others = Vec::new();
+    for (key, value) in values.entries()? {
+        let is_its_path = |(path, _): &(&str, &str)| path.split('.').next() == Some(key);
+        if !value.is_set()? || READ.contains(&key) || FLAGS.iter().any(is_its_path) {
+            continue;
+        }
+        let lower = key.to_ascii_lowercase();
+        let key = match key.chars().all(|c| c.is_ascii_alphanumeric()) {
+            true => key,
+            false => "(a key with other characters)",
+        };
+        if UNREAD.contains(&key) {
+            draft.hold_for_unread(key);
+        } else if ["filter", "exclu", "ignore", "namespace", "class"]
+            .iter()
+            .any(|part| lower.contains(part) && !lower.starts_with("priority"))
+        {
+            draft.hold(format!(
+                "The Helm value {key} is not known, and may limit the names."
+            ));
+        } else {
+            others.push(key);
+        }
+    }
+    if !others.is_empty() {
+        let others = others.join(", ");
+        draft.note(format!(
+            "These Helm values have no place in a Corefile: {others}."
+        ));
+    }
+    Ok(())
+}

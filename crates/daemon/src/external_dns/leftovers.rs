@@ -1,0 +1,149 @@
+//! The flags that have no translation. Only their names are shown.
+
+use super::draft::Draft;
+use super::flags::{Flags, is_flag_name};
+
+/// Flags without which other records would be published, and what to do instead.
+const FILTERS: [(&str, &str); 4] = [
+    (
+        "ignore-hostname-annotation",
+        "Remove the hostname annotations that must not be published.",
+    ),
+    (
+        "ignore-ingress-rules-spec",
+        "Annotate each Ingress with 'ingress-hostname-source: annotation-only'.",
+    ),
+    (
+        "force-default-targets",
+        "Give the objects, or their Gateway, the annotation 'target'.",
+    ),
+    ("server", "Add 'kubeconfig FILE' to k8s_gateway."),
+];
+
+/// Flags without which no further name is published, and what follows from that.
+const UNSUPPORTED: [(&str, &str); 14] = [
+    (
+        "fqdn-template",
+        "Give the objects the annotation 'hostname'.",
+    ),
+    (
+        "combine-fqdn-annotation",
+        "Give the objects the annotation 'hostname'.",
+    ),
+    (
+        "compatibility",
+        "Give the objects the annotation 'hostname'.",
+    ),
+    (
+        "publish-internal-services",
+        "Give the Services the annotation 'internal-hostname'.",
+    ),
+    (
+        "publish-host-ip",
+        "Headless Services have the addresses of their pods.",
+    ),
+    (
+        "always-publish-not-ready-addresses",
+        "Set publishNotReadyAddresses in the Services.",
+    ),
+    (
+        "resolve-service-load-balancer-hostname",
+        "Such Services get a CNAME record.",
+    ),
+    (
+        "nat64-networks",
+        "No A records are derived from AAAA records.",
+    ),
+    (
+        "cloudflare-custom-hostnames",
+        "Custom hostnames are no longer updated.",
+    ),
+    (
+        "cloudflare-regional-services",
+        "Regional hostnames are no longer updated.",
+    ),
+    (
+        "cloudflare-region-key",
+        "Regional hostnames are no longer updated.",
+    ),
+    (
+        "tls-client-cert",
+        "The server has to accept a TSIG key instead.",
+    ),
+    (
+        "metrics-address",
+        "Metrics are at port 9153, under other names.",
+    ),
+    ("once", "Run 'portolan publish --once'."),
+];
+
+/// Flags for secrets, for the inner workings of external-dns, or for what Portolan does anyway.
+const NOT_NEEDED: &[&str] = &[
+    "batch-change-interval",
+    "batch-change-size",
+    "events",
+    "events-emit",
+    "exclude-unschedulable",
+    "expose-internal-ipv6",
+    "gateway-listener-sets",
+    "ignore-ingress-tls-spec",
+    "ignore-non-host-network-pods",
+    "listen-endpoint-events",
+    "log-format",
+    "provider-cache-time",
+    "request-timeout",
+    "tls-ca",
+    "tls-client-cert-key",
+    "txt-cache-interval",
+    "txt-encrypt-aes-key",
+    "txt-new-format-only",
+    // The providers that we support ignore these, except Cloudflare the first.
+    "zone-id-filter",
+    "zone-name-filter",
+];
+
+/// The same for all flags that begin with these: what is left of ours, and those of other providers
+/// and sources.
+const NOT_NEEDED_PREFIXES: &[&str] = &[
+    "aws-",
+    "azure-",
+    "cloudflare-",
+    "google-",
+    "kube-api-",
+    "pdns-",
+    "pihole-",
+    "rfc2136-",
+    "traefik-",
+];
+
+/// Reports the flags that are left.
+pub(super) fn report(mut flags: Flags, draft: &mut Draft) {
+    for (name, remedy) in FILTERS {
+        if flags.discard(name) {
+            draft.hold(format!("--{name} is not supported. {remedy}"));
+        }
+    }
+    for (name, remedy) in UNSUPPORTED {
+        if flags.discard(name) {
+            draft.note(format!("--{name} is not supported. {remedy}"));
+        }
+    }
+    let mut not_needed = Vec::new();
+    for name in flags.into_names() {
+        if !is_flag_name(&name) {
+            draft.hold("An EXTERNAL_DNS_ variable has an invalid name.");
+        } else if NOT_NEEDED.contains(&name.as_str())
+            || NOT_NEEDED_PREFIXES.iter().any(|it| name.starts_with(it))
+        {
+            not_needed.push(format!("--{name}"));
+        } else {
+            draft.hold(format!("--{name} is not known, and may limit the names."));
+        }
+    }
+    if !not_needed.is_empty() {
+        draft.note(format!(
+            "Not needed in the Corefile: {}.",
+            not_needed.join(", ")
+        ));
+    }
+}

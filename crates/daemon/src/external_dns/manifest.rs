@@ -1,0 +1,97 @@
+//! Finds external-dns in a YAML file: Helm values, a `HelmRelease` of Flux, or a workload.
+
+use anyhow::{anyhow, bail};
+use portolan_yaml::Document;
+
+use super::draft::Draft;
+use super::flags::Flags;
+use super::node::Node;
+use super::{container, helm};
+
+/// The description of one instance of external-dns.
+#[derive(Clone, Copy)]
+enum Instance<'d> {
+    Values(Node<'d>),
+    HelmRelease(Node<'d>),
+    Container(Node<'d>),
+}
+
+/// Where a Pod, a Deployment or another workload, and a `CronJob` have their containers.
+const CONTAINERS: [&str; 3] = [
+    "spec.containers",
+    "spec.template.spec.containers",
+    "spec.jobTemplate.spec.template.spec.containers",
+];
+
+/// Reads the one instance that a file describes.
+pub(super) fn read(text: &str, flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+    let (documents, mut instances) = (documents(text)?, Vec::new());
+    for root in documents.iter().map(Node::root) {
+        if root.at("apiVersion")?.text().is_none() && !root.entries()?.is_empty() {
+            instances.push(Instance::Values(root));
+            continue;
+        }
+        for object in root.at("items")?.items().chain([root]) {
+            find(object, &mut instances)?;
+        }
+    }
+    match instances[..] {
+        [Instance::Values(values)] => helm::read(values, None, flags, draft),
+        [Instance::HelmRelease(release)] => {
+            if release.at("spec.valuesFrom")?.is_set()? {
+                draft.hold_for_unread("valuesFrom");
+            }
+            let own = release.at("metadata.namespace")?.text();
+            let namespace = release.at("spec.targetNamespace")?.text().or(own);
+            helm::read(release.at("spec.values")?, namespace, flags, draft)
+        }
+        [Instance::Container(container)] => container::read(container, flags, draft),
+        [] => bail!(
+            "external-dns is not in this file: give its Helm values, its HelmRelease, or the \
+             output of 'kubectl get deployment NAME -o yaml'"
+        ),
+        _ => bail!(
+            "this file describes {} instances of external-dns: import one at a time",
+            instances.len()
+        ),
+    }
+}
+
+fn find<'d>(object: Node<'d>, instances: &mut Vec<Instance<'d>>) -> anyhow::Result<()> {
+    if object.at("kind")?.text() == Some("HelmRelease")
+        && (object.at("spec.values.provider")?.is_set()?
+            || object.at("spec.chart.spec.chart")?.text() == Some("external-dns"))
+    {
+        instances.push(Instance::HelmRelease(object));
+    }
+    for path in CONTAINERS {
+        for container in object.at(path)?.items() {
+            if container::is_external_dns(container)? {
+                instances.push(Instance::Container(container));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Parses each document of a stream. `---` at the start of a line always begins one.
+fn documents(text: &str) -> anyhow::Result<Vec<Document<'_>>> {
+    let starts = text.match_indices("\n---").map(|(at, _)| at + 1);
+    let is_marker = |at: &usize| {
+        text.as_bytes()
+            .get(at + 3)
+            .is_none_or(u8::is_ascii_whitespace)
+    };
+    let (mut documents, mut start) = (Vec::new(), 0);
+    for end in starts.filter(is_marker).chain([text.len()]) {
+        let part = text.get(start..end).unwrap_or_default();
+        documents.push(portolan_yaml::parse(part).map_err(|error| {
+            // Parsed again at its place, so that the message has the line in the file.
+            let before = text.get(..start).unwrap_or_default().lines().count();
+            let again = portolan_yaml::parse(&("\n".repeat(before) + part)).err();
+            anyhow!("this is not valid YAML: {}", again.unwrap_or(error))
+        })?);
+        start = end;
+    }
+    Ok(documents)
+}

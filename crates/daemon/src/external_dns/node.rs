@@ -1,0 +1,66 @@
+//! A position in a YAML document, which may be missing.
+
+use portolan_yaml::{Document, NodeId, TooComplex};
+
+/// A node of a document. A missing node has no text, items or entries.
+#[derive(Clone, Copy)]
+pub(super) struct Node<'d> {
+    document: &'d Document<'d>,
+    id: Option<NodeId>,
+}
+
+// === impl Node ===
+
+impl<'d> Node<'d> {
+    /// Returns the root of a document.
+    pub(super) fn root(document: &'d Document<'d>) -> Self {
+        let id = document.root();
+        Self { document, id }
+    }
+
+    /// Returns the node at a path of keys, such as `spec.values`.
+    pub(super) fn at(self, path: &str) -> Result<Self, TooComplex> {
+        let mut id = self.id;
+        for key in path.split('.') {
+            let Some(map) = id else { break };
+            id = self.document.value(map, key)?;
+        }
+        Ok(Self { id, ..self })
+    }
+
+    /// Returns the text of a scalar that is neither empty nor null.
+    pub(super) fn text(self) -> Option<&'d str> {
+        let text = self.document.text(self.id?)?;
+        Some(text).filter(|text| !matches!(*text, "" | "~" | "null"))
+    }
+
+    /// Returns the items of a list.
+    pub(super) fn items(self) -> impl Iterator<Item = Self> {
+        let items = self.id.map(|id| self.document.items(id));
+        items.into_iter().flatten().map(move |id| self.to(*id))
+    }
+
+    /// Returns the text of a scalar, or the texts in a list.
+    pub(super) fn texts(self) -> Vec<&'d str> {
+        self.items().chain([self]).filter_map(Self::text).collect()
+    }
+
+    /// Returns the entries of a map.
+    pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, TooComplex> {
+        let entries = self.id.map(|id| self.document.entries(id)).transpose()?;
+        let entries = entries.into_iter().flatten();
+        Ok(entries.map(|(key, id)| (key, self.to(id))).collect())
+    }
+
+    /// Returns whether the node is true in a Helm template: not empty, null or `false`.
+    pub(super) fn is_set(self) -> Result<bool, TooComplex> {
+        Ok(self.text().is_some_and(|text| text != "false")
+            || self.items().next().is_some()
+            || !self.entries()?.is_empty())
+    }
+
+    fn to(self, id: NodeId) -> Self {
+        let id = Some(id);
+        Self { id, ..self }
+    }
+}

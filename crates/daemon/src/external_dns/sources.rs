@@ -1,0 +1,116 @@
+//! The flags that select objects, as properties of `k8s_gateway`.
+
+use anyhow::ensure;
+
+use super::draft::Draft;
+use super::flags::Flags;
+
+/// The sources of external-dns, and the kinds that they read.
+const SOURCES: [(&str, &str); 9] = [
+    ("ingress", "Ingress"),
+    ("service", "Service"),
+    ("gateway-httproute", "HTTPRoute"),
+    ("gateway-grpcroute", "GRPCRoute"),
+    ("gateway-tlsroute", "TLSRoute"),
+    ("gateway-tcproute", "TCPRoute"),
+    ("gateway-udproute", "UDPRoute"),
+    ("crd", "DNSEndpoint"),
+    ("node", "Node"),
+];
+
+/// The flags with one value that a property takes as it is.
+const SINGLE: [(&str, &str); 6] = [
+    ("kubeconfig", "kubeconfig"),
+    ("namespace", "namespaces"),
+    ("label-filter", "labels"),
+    ("annotation-filter", "annotations"),
+    ("gateway-name", "gateways"),
+    ("gateway-label-filter", "gateway_labels"),
+];
+
+const LEGACY_PREFIX: &str = "external-dns.alpha.kubernetes.io/";
+
+/// Writes the properties of `k8s_gateway`.
+pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+    let kinds = kinds(flags, draft)?;
+    draft.gateway.add_flag("publish_only");
+    draft.gateway.add("resources", &kinds);
+    let gateway_namespace = flags.take("gateway-namespace")?;
+    if flags.contains("namespace")
+        && gateway_namespace.is_none()
+        && kinds.iter().any(|kind| kind.ends_with("Route"))
+    {
+        draft.note(
+            "Gateways are only read in the namespace of --namespace. If yours are elsewhere, add \
+             'gateway_namespaces NAMES...' to k8s_gateway.",
+        );
+    }
+    for (flag, property) in SINGLE {
+        draft.gateway.add(property, flags.take(flag)?);
+    }
+    draft.gateway.add("gateway_namespaces", gateway_namespace);
+    draft
+        .gateway
+        .add("ingressClasses", flags.take_all("ingress-class")?);
+    draft
+        .gateway
+        .add("service_types", flags.take_all("service-type-filter")?);
+
+    let mut prefixes = Vec::from_iter(flags.take("annotation-prefix")?);
+    if flags.take_switch("enable-legacy-annotation-prefix")?
+        && prefixes.first().is_some_and(|it| it != LEGACY_PREFIX)
+    {
+        prefixes.push(LEGACY_PREFIX.to_owned());
+    }
+    draft.gateway.add("annotation_prefix", prefixes);
+
+    // In spite of its name, this flag is the TTL of records that have none.
+    let ttl = flags.take_duration("min-ttl")?.filter(|ttl| !ttl.is_zero());
+    draft
+        .gateway
+        .add("ttl", ttl.map(|ttl| ttl.as_secs().to_string()));
+
+    let targets = flags.take_all("default-targets")?;
+    if !targets.is_empty() {
+        draft.hold(
+            "--default-targets differs from 'target', which gives a record to every object without \
+             an address, and replaces no address. Older versions of external-dns replaced all.",
+        );
+    }
+    draft.gateway.add("target", targets);
+    Ok(())
+}
+
+fn kinds(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<Vec<&'static str>> {
+    let (version, kind) = (
+        flags.take("crd-source-apiversion")?,
+        flags.take("crd-source-kind")?,
+    );
+    let is_dns_endpoint = version.is_none_or(|it| it == "externaldns.k8s.io/v1alpha1")
+        && kind.is_none_or(|it| it == "DNSEndpoint");
+    let mut kinds = Vec::new();
+    for source in flags.take_all("source")? {
+        match SOURCES.iter().find(|(name, _)| *name == source) {
+            Some(("crd", _)) if !is_dns_endpoint => draft.note(
+                "--source=crd is left out: only DNSEndpoint of externaldns.k8s.io/v1alpha1 is read.",
+            ),
+            Some((_, kind)) => kinds.push(*kind),
+            None => draft.note(format!(
+                "--source={source} is not supported. Its records stay, but are no longer updated: \
+                 create DNSEndpoints for them."
+            )),
+        }
+    }
+    ensure!(
+        !kinds.is_empty(),
+        "there is no supported --source: give one of {}",
+        SOURCES.map(|(name, _)| name).join(", ")
+    );
+    if kinds.contains(&"Node") {
+        draft.hold(
+            "--source=node differs: Nodes have their internal addresses unless you add \
+             'nodeAddressType ExternalIP', and unschedulable ones are published too.",
+        );
+    }
+    Ok(kinds)
+}
