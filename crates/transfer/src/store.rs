@@ -8,8 +8,12 @@ use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::path::PathBuf;
+use std::sync::Mutex;
+use std::sync::PoisonError;
 
 use portolan_proto::Name;
+use portolan_zone::Loaded;
+use portolan_zone::MAX_OCTETS;
 use portolan_zone::Mistake;
 use portolan_zone::Source;
 use portolan_zone::Zone;
@@ -65,13 +69,10 @@ impl Store {
     pub(crate) fn save(&self, zone: &Zone, confirmed: u64) -> io::Result<()> {
         let path = self.path(zone.apex());
         fs::create_dir_all(&self.directory)?;
-        let aside = path.with_extension("tmp");
-        let mut out = BufWriter::new(File::create(&aside)?);
-        write!(out, "{MARK}{VERSION}\n{CONFIRMED}{confirmed:020}\n")?;
-        writeln!(out, "{RECORDS}{}", zone.record_count())?;
-        zone.write_text(&mut out)?;
-        out.into_inner()?.sync_all()?;
-        fs::rename(&aside, &path)?;
+        with_temporary_file(&path, |temporary| {
+            write(temporary, zone, confirmed, MAX_BYTES)?;
+            fs::rename(temporary, &path)
+        })?;
         // The new name has to last as well.
         File::open(&self.directory)?.sync_all()
     }
@@ -86,7 +87,9 @@ impl Store {
     /// Reads the copy of a zone, if there is one.
     pub(crate) fn load(&self, apex: &Name) -> Result<Option<Stored>, StoreError> {
         let path = self.path(apex);
-        match fs::read(&path) {
+        // This removes what a crash has left behind.
+        with_temporary_file(&path, |_| ());
+        match portolan_text::file::read(&path, MAX_BYTES) {
             Ok(octets) => read(apex, &path, octets).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error.into()),
@@ -94,9 +97,37 @@ impl Store {
     }
 }
 
+/// Runs `work` with the path of the temporary file for `path`. That file exists neither before nor
+/// afterwards, so a failed write does not keep the disk full.
+fn with_temporary_file<T>(path: &Path, work: impl FnOnce(&Path) -> T) -> T {
+    // During a reload, the old and the new configuration may save the same zone.
+    static IN_USE: Mutex<()> = Mutex::new(());
+    let _guard = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+    let temporary = path.with_extension("tmp");
+    drop(fs::remove_file(&temporary));
+    let result = work(&temporary);
+    drop(fs::remove_file(&temporary));
+    result
+}
+
+/// Writes a copy to a new file. One of more than `limit` bytes is an error, because it could not
+/// be read again.
+fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
+    let mut out = BufWriter::new(File::create_new(path)?);
+    write!(out, "{MARK}{VERSION}\n{CONFIRMED}{confirmed:020}\n")?;
+    writeln!(out, "{RECORDS}{}", zone.record_count())?;
+    zone.write_text(&mut out)?;
+    let file = out.into_inner()?;
+    if file.metadata()?.len() > limit {
+        let message = format!("file too large: the limit is {} MiB", limit >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
+    file.sync_all()
+}
+
 /// Reads a copy.
 fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<Stored, StoreError> {
-    let (confirmed, records) = {
+    let ((confirmed, records), record_lines) = {
         let mut lines = octets.split(|octet| *octet == b'\n');
         let mut number = |before: &str| -> Option<u64> {
             let line = std::str::from_utf8(lines.next()?).ok()?;
@@ -105,17 +136,23 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<Stored, StoreError>
         let version = number(MARK).filter(|version| *version == VERSION);
         version.ok_or(StoreError::Foreign)?;
         let (confirmed, records) = (number(CONFIRMED), number(RECORDS));
-        confirmed.zip(records).ok_or(StoreError::Incomplete)?
+        let header = confirmed.zip(records).ok_or(StoreError::Incomplete)?;
+        (header, lines.filter(|line| !line.is_empty()).count())
     };
+    // The count of records detects a cut between two lines, and this one within a line.
+    if !octets.ends_with(b"\n") {
+        return Err(StoreError::Incomplete);
+    }
     let source = Source {
         name: path.to_string_lossy().into(),
         octets,
     };
-    let zone = Zone::read(apex, source, &mut |_, _| {
+    let Loaded { zone, warnings, .. } = Zone::read(apex, source, &mut |_, _| {
         Err("a copy is one file".to_owned())
-    })?
-    .zone;
-    if zone.record_count() as u64 != records {
+    })?;
+    // An earlier release may have stored a record that is now left out with a warning.
+    let has_all_lines = !warnings.is_empty() && record_lines as u64 == records;
+    if zone.record_count() as u64 != records && !has_all_lines {
         return Err(StoreError::Incomplete);
     }
     Ok(Stored { zone, confirmed })
@@ -137,6 +174,9 @@ fn file_name(apex: &Name) -> String {
         false => labels.join("."),
     }
 }
+
+/// The size limit of a copy, which is that of any zone file.
+const MAX_BYTES: u64 = MAX_OCTETS as u64;
 
 /// The version of the format that is written. Older ones are read for ever.
 const VERSION: u64 = 1;

@@ -46,8 +46,10 @@ fn check_round_trip(store: &Store, zone: &Zone) {
     assert_eq!(stored.zone.digest(), zone.digest(), "{text}");
 
     let (shortened, _) = text.trim_end().rsplit_once('\n').expect("several lines");
-    fs::write(&path, shortened).expect("the file is writable");
-    assert!(store.load(apex).is_err(), "{text}");
+    for cut in [format!("{shortened}\n").as_str(), text.trim_end()] {
+        fs::write(&path, cut).expect("the file is writable");
+        assert!(store.load(apex).is_err(), "{text}");
+    }
 }
 
 #[cfg(test)]

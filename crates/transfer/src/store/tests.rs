@@ -75,3 +75,81 @@ fn any_name_is_one_of_a_file() {
         assert_eq!(file_name(&Name::from_wire(wire).unwrap()), expected);
     }
 }
+
+#[test]
+fn a_cut_at_any_byte_is_detected() {
+    let text = VERSION_1.replace("192.0.2.2\n", "192.0.2.222\n");
+    let load = |text: &str| read(&apex(), Path::new("copy"), text.into());
+    assert!(load(&text).is_ok());
+    for length in 0..text.len() {
+        assert!(load(&text[..length]).is_err(), "{}", &text[..length]);
+    }
+}
+
+#[test]
+fn every_ttl_is_kept() {
+    let signature = "15 2 60 20300101000000 20200101000000 7 example.org. AQID";
+    let text = format!(
+        "{MARK}1\n{CONFIRMED}1\n{RECORDS}6\n@ 0 SOA a b 1 2 3 4 5\n@ 2147483647 NS a\n\
+         @ 0 RRSIG SOA {signature}\n@ 2147483647 RRSIG NS {signature}\n\
+         a 7 A 192.0.2.1\na 8 AAAA 2001:db8::1\n"
+    );
+    let (_directory, store) = store(&text);
+    let load = || store.load(&apex()).unwrap().unwrap().zone;
+    store.save(&load(), 1).unwrap();
+    store.save(&load(), 1).unwrap();
+    let saved = fs::read_to_string(store.path(&apex())).unwrap();
+    let ttls = saved.lines().skip(3).filter_map(|it| it.split(' ').nth(1));
+    let ttls: Vec<&str> = ttls.collect();
+    assert_eq!(ttls, ["0", "2147483647", "0", "2147483647", "7", "8"]);
+}
+
+#[test]
+fn no_temporary_file_remains_after_a_crash_or_a_failed_save() {
+    let (_directory, store) = store(VERSION_1);
+    let path = store.path(&apex());
+    let temporary = path.with_extension("tmp");
+    fs::write(&temporary, "left by a crash").unwrap();
+    let zone = store.load(&apex()).unwrap().unwrap().zone;
+    assert!(!temporary.exists());
+
+    // The rename fails.
+    fs::remove_file(&path).unwrap();
+    fs::create_dir(&path).unwrap();
+    assert!(store.save(&zone, 1).is_err());
+    assert!(!temporary.exists());
+}
+
+#[test]
+fn a_copy_beyond_the_size_limit_is_neither_written_nor_read() {
+    let (directory, store) = store(VERSION_1);
+    let zone = store.load(&apex()).unwrap().unwrap().zone;
+    let size = VERSION_1.len() as u64;
+    write(&directory.path().join("fits"), &zone, 1, size).unwrap();
+    let error = write(&directory.path().join("large"), &zone, 1, size - 1).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
+
+    let file = File::create(store.path(&apex())).unwrap();
+    file.set_len(MAX_BYTES + 1).unwrap();
+    let error = store.load(&apex()).unwrap_err();
+    assert_eq!(error.to_string(), "file too large: the limit is 256 MiB");
+}
+
+#[test]
+fn a_named_pipe_is_refused_without_blocking() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = Store::new(directory.path().to_owned());
+    let mut mkfifo = std::process::Command::new("mkfifo");
+    assert!(mkfifo.arg(store.path(&apex())).status().unwrap().success());
+    let error = store.load(&apex()).unwrap_err();
+    assert_eq!(error.to_string(), "not a regular file");
+}
+
+#[test]
+fn a_copy_with_a_record_that_is_no_longer_accepted_still_opens() {
+    let short_digest = "sub.example.org. 300 IN DS 1 13 2 abcdef\n";
+    let (_directory, store) =
+        store(&(VERSION_1.replace("records 14", "records 15") + short_digest));
+    let stored = store.load(&apex()).unwrap().unwrap();
+    assert_eq!(stored.zone.record_count(), 14);
+}
