@@ -142,6 +142,17 @@ mod tests {
     }
 
     #[test]
+    fn the_oldest_of_too_many_changes_is_dropped() {
+        // The zone is larger than all these changes, which have two SOA records each.
+        let first = zone(0, 1, 3 * MAX_STEPS);
+        let serials = 0..=u32::try_from(MAX_STEPS).unwrap() + 1;
+        let versions = serials.map(|serial| Arc::new(first.with_serial(serial)));
+        let journal = journal(&versions.collect::<Vec<_>>());
+        assert!(journal.since(0).is_none());
+        assert_eq!(journal.since(1).unwrap().len(), MAX_STEPS);
+    }
+
+    #[test]
     fn the_history_is_no_longer_than_the_zone() {
         // A change has both SOAs and two addresses.
         let changes = |count: u32| {

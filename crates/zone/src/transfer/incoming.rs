@@ -127,7 +127,8 @@ impl Incoming {
         }
         for record in answers {
             self.records += 1;
-            if self.octets > MAX_OCTETS || self.records > MAX_RECORDS {
+            // The SOA is sent twice (RFC 5936 §2.2).
+            if self.octets > MAX_OCTETS || self.records > MAX_RECORDS + 1 {
                 return Err(Broken::TooLarge);
             }
             let names = record.owner().zip(record.expanded_rdata());

@@ -10,6 +10,8 @@ use portolan_proto::Rtype;
 
 use super::*;
 use crate::Journal;
+use crate::MAX_OCTETS;
+use crate::MAX_RECORDS;
 use crate::Source;
 use crate::Zone;
 
@@ -226,4 +228,39 @@ fn what_is_no_transfer_changes_nothing() {
     }
     let refused = result(Some(&base), &[response(Rcode::REFUSED, &[])]).unwrap_err();
     assert_eq!(refused.to_string(), "the primary answers REFUSED");
+}
+
+/// Returns a transfer that has received its first SOA.
+fn begun() -> Incoming {
+    let mut incoming = Incoming::new(apex(), None);
+    incoming
+        .take(&messages(Content::Soa(zone(1, "")))[0])
+        .unwrap();
+    incoming
+}
+
+#[test]
+fn a_transfer_with_too_many_records_is_refused() {
+    let address: (&[u8], Rtype, &[u8]) = (b"\0", Rtype::A, &[192, 0, 2, 1]);
+    let (mut incoming, message) = (begun(), response(Rcode::NOERROR, &[address; 250]));
+    for _ in 0..MAX_RECORDS / 250 {
+        incoming.take(&message).unwrap();
+    }
+    let one_more = response(Rcode::NOERROR, &[address]);
+    assert_eq!(incoming.take(&one_more).unwrap_err(), Broken::TooLarge);
+}
+
+#[test]
+fn a_transfer_with_too_many_bytes_is_refused() {
+    let answer = response(Rcode::NOERROR, &[(b"\0", Rtype::A, &[192, 0, 2, 1])]);
+    // An additional record of 60,000 bytes, which counts but is not kept.
+    let mut wire = answer.wire().to_vec();
+    wire[11] = 1;
+    wire.extend([0, 0xff, 0, 0, 1, 0, 0, 0, 0, 0xea, 0x60]);
+    wire.extend(vec![0; 60_000]);
+    let (mut incoming, message) = (begun(), Message::parse(wire).unwrap());
+    for _ in 0..MAX_OCTETS / message.wire().len() {
+        incoming.take(&message).unwrap();
+    }
+    assert_eq!(incoming.take(&message).unwrap_err(), Broken::TooLarge);
 }
