@@ -3,6 +3,7 @@
 mod containers;
 mod copies;
 pub(crate) mod peer;
+mod restarts;
 mod versions;
 
 use std::fmt::Write as _;

@@ -6,16 +6,18 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{Signal, free_port, wait_for};
+use hickory_proto::rr::RecordType;
+use portolan_testkit::process::{Launch, Signal, free_port, wait_for};
 
 use super::files::{await_healthy, corefile, serve, write};
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
+use crate::cli::site::{BINARY, Ports, Site};
 use crate::console::house::Engine;
 use crate::console::lists::told;
 use crate::dns::dnssec::keys::Key;
 use crate::dns::upstream::Upstream;
-use crate::support::needs;
+use crate::publish::site::eventually;
+use crate::support::{needs, needs_root, portolan};
 
 const FILE: &str = "file db example.org";
 
@@ -30,6 +32,12 @@ fn transfer_to(to: &str) -> String {
 
 fn secondary_of(primaries: &str, properties: &str) -> String {
     format!("secondary example.org {{\ntransfer from {primaries}\n{properties}\n}}")
+}
+
+/// Returns a stored copy of a zone of three records, which was confirmed just now.
+fn stored(zone: &str) -> String {
+    let confirmed = u32::MAX;
+    format!("; portolan zone copy, version 1\n; confirmed {confirmed:020}\n; records 3\n{zone}")
 }
 
 fn reload(site: &Site, directives: &str) -> anyhow::Result<()> {
@@ -150,11 +158,7 @@ fn a_copy_whose_primary_fails_is_stale_and_then_expires() -> anyhow::Result<()> 
 #[test]
 fn a_copy_is_stale_while_the_serial_of_its_primary_is_lower() -> anyhow::Result<()> {
     let primary = serve(&transfer_to("*"), &[("db", &zone(1, 8))])?;
-    let stored = format!(
-        "; portolan zone copy, version 1\n; confirmed {:020}\n; records 3\n{}",
-        u32::MAX,
-        zone(7, 8)
-    );
+    let stored = stored(&zone(7, 3600));
     let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
     let site = serve(&directive, &[("copies/example.org.zone", &stored)])?;
     await_raised(
@@ -162,8 +166,95 @@ fn a_copy_is_stale_while_the_serial_of_its_primary_is_lower() -> anyhow::Result<
         "zone_stale",
         "Raise the serial on the primary above 7",
     )?;
-    write(&primary, "db", &zone(8, 8))?;
+    write(&primary, "db", &zone(8, 3600))?;
+    reload(&primary, &transfer_to(&site.ports.server().to_string()))?;
     await_cleared(&site, "zone_stale")
+}
+
+#[test]
+fn a_lower_serial_replaces_a_copy_once_that_has_expired() -> anyhow::Result<()> {
+    let restored = format!("{}www A 192.0.2.2\n", zone(1, 3600));
+    let primary = serve(&transfer_to("*"), &[("db", &restored)])?;
+    let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
+    let site = serve(
+        &directive,
+        &[("copies/example.org.zone", &stored(&zone(7, 3)))],
+    )?;
+    site.ports
+        .await_address("www.example.org", [192, 0, 2, 2])?;
+    site.await_count("is lower than 7", 1)?;
+    let soa = || {
+        site.ports
+            .client()
+            .query("example.org", RecordType::SOA)
+            .ok()
+    };
+    wait_for(|| soa().filter(|soa| soa.to_string().contains(" 1 3600 1 3600 ")))
+        .with_context(|| format!("{:?}", soa()))?;
+    await_healthy(&site)
+}
+
+#[test]
+fn a_primary_continues_above_a_secondary_that_was_down_at_its_start() -> anyhow::Result<()> {
+    let (ports, edited) = (
+        Ports::choose(),
+        format!("{}www A 192.0.2.2\n", zone(1, 3600)),
+    );
+    let primary = serve(
+        &transfer_to(&ports.server().to_string()),
+        &[("db", &edited)],
+    )?;
+    primary
+        .ports
+        .await_address("www.example.org", [192, 0, 2, 2])?;
+    let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
+    let _secondary = portolan()
+        .file("copies/example.org.zone", &stored(&zone(7, 3600)))
+        .corefile(&ports.fill(&corefile(&directive)))
+        .start()?;
+    eventually(|| ports.await_address("www.example.org", [192, 0, 2, 2]))
+}
+
+#[test]
+fn a_serial_that_a_restart_would_lower_is_a_problem() -> anyhow::Result<()> {
+    let site = serve(&transfer_to("*"), &[("db", &zone(1, 60))])?;
+    let edited = |serial| format!("{}www A 192.0.2.2\n", zone(serial, 60));
+    write(&site, "db", &edited(1))?;
+    await_raised(
+        &site,
+        "serial_ahead",
+        "serial 2, but has 1 in the zone file",
+    )?;
+    write(&site, "db", &edited(2))?;
+    await_cleared(&site, "serial_ahead")
+}
+
+#[test]
+fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
+    if !needs_root() || !needs(&["unshare"]) {
+        return Ok(());
+    }
+    let large = format!("{}$GENERATE 1-2000 host$ A 192.0.2.1\n", zone(1, 4));
+    let primary = serve(&transfer_to("*"), &[("db", &large)])?;
+    let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
+    let script = r#"mkdir copies && mount -t tmpfs -o size=16k tmpfs copies && exec "$0""#;
+    let ports = Ports::choose();
+    let process = Launch::new("/usr/bin/unshare")
+        .args(["--mount", "sh", "-c", script, BINARY])
+        .corefile(&ports.fill(&corefile(&directive)))
+        .start()?;
+    let site = Site { ports, process };
+    await_raised(&site, "store_fails", "Free some space")?;
+    let copies = format!("/proc/{}/cwd/copies", site.process.pid());
+    wait_for(|| (fs::read_dir(&copies).ok()?.count() == 0).then_some(()))
+        .context("a file remains")?;
+    write(&primary, "db", &zone(2, 60))?;
+    await_cleared(&site, "store_fails")?;
+    ensure!(
+        fs::read_dir(&copies)?.count() == 1,
+        "the copy is not stored"
+    );
+    Ok(())
 }
 
 #[test]

@@ -1,7 +1,11 @@
 //! Copies of zones that other servers have, kept up to date (RFC 1034 §4.3.5).
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,6 +25,7 @@ use prometheus::IntCounterVec;
 use tokio::sync::Notify;
 use tokio::sync::Semaphore;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio::time::sleep_until;
 use tracing::error;
 use tracing::info;
@@ -47,6 +52,8 @@ pub struct Copies {
     zones: Vec<(Name, Notify)>,
     /// What is served.
     outlet: watch::Sender<Zones>,
+    /// What the copies of a later configuration start with.
+    snapshots: Mutex<BTreeMap<Name, CopySnapshot>>,
     /// How many zones have neither a copy yet nor primaries that have failed.
     untried: AtomicUsize,
     /// Whether there are none of these.
@@ -70,6 +77,15 @@ pub struct CopyParts {
     pub expires: Expiries,
 }
 
+/// A copy as a reload passes it on to a changed directive.
+#[derive(Clone, Debug)]
+pub struct CopySnapshot {
+    zone: Arc<Zone>,
+    expires: Instant,
+    /// The primaries of the directive under which it was last confirmed.
+    primaries: Vec<Primary>,
+}
+
 /// One copy at work.
 struct Upkeep<'c> {
     /// The others, and what they share.
@@ -80,6 +96,8 @@ struct Upkeep<'c> {
     zone: Option<Arc<Zone>>,
     /// Whether the store lacks it, and has an older one or none.
     is_unsaved: bool,
+    /// Whether it came from other primaries, whose serials say nothing about the current ones.
+    is_foreign: bool,
     /// When to do what.
     schedule: Schedule,
     /// Shows when it expires.
@@ -89,14 +107,15 @@ struct Upkeep<'c> {
     reporter: Reporter,
 }
 
+/// The serial of a primary, and its position in the directive.
+type Answer<'p> = (u32, usize, &'p Primary);
+
 /// The result of a refresh for which at least one primary worked.
 struct Refresh {
     /// The new version; `None` if the copy is as new as any.
     zone: Option<Zone>,
     /// What the other primaries did wrong.
     others: Option<RefreshError>,
-    /// The serial of the copy, if all primaries have a lower one.
-    ahead: Option<u32>,
 }
 
 // === impl Copies ===
@@ -109,17 +128,22 @@ impl Copies {
     /// once.
     pub const QUESTIONS: usize = 16;
 
-    /// Copies of these zones. Nothing is asked yet; what was stored is served.
+    /// Creates the copies of these zones, without any query yet. `previous` returns the copy that a
+    /// zone had before a reload, which is served at once.
     pub fn new(
         zones: Vec<Name>,
         primaries: Vec<Primary>,
         store: Option<Store>,
         parts: CopyParts,
+        previous: impl Fn(&Name) -> Option<CopySnapshot>,
     ) -> Self {
-        let outlet = watch::Sender::default();
+        let (outlet, mut snapshots) = (watch::Sender::default(), BTreeMap::new());
         outlet.send_modify(|served: &mut Zones| {
             for apex in &zones {
-                served.insert(apex.clone(), Err(Absence::NotReady));
+                let snapshot = previous(apex);
+                let zone = snapshot.as_ref().map(|it| Arc::clone(&it.zone));
+                served.insert(apex.clone(), zone.ok_or(Absence::NotReady));
+                snapshots.extend(snapshot.map(|it| (apex.clone(), it)));
             }
         });
         let (untried, settled) = (AtomicUsize::new(zones.len()), zones.is_empty());
@@ -129,6 +153,7 @@ impl Copies {
             store,
             zones: zones.collect(),
             outlet,
+            snapshots: Mutex::new(snapshots),
             untried,
             settled: watch::Sender::new(settled),
             parts,
@@ -150,13 +175,17 @@ impl Copies {
         self.zones.len()
     }
 
-    /// Whether a server is one of the primaries of a zone, and may say that it has changed.
-    /// Its port does not matter. `key` is what the message was signed with.
-    pub fn notified(&self, apex: &Name, from: IpAddr, key: Option<&Name>) -> bool {
-        let is_primary = |primary: &Primary| {
-            let wanted = primary.key.as_ref().map(|key| key.name());
-            primary.server.ip() == from && (wanted.is_none() || wanted == key)
-        };
+    /// Returns the copy of a zone, unless it has expired.
+    pub fn snapshot(&self, apex: &Name) -> Option<CopySnapshot> {
+        let snapshot = self.snapshots().get(apex).cloned();
+        snapshot.filter(|it| now() < it.expires)
+    }
+
+    /// Handles a NOTIFY, and returns whether it came from the address of one of the primaries.
+    ///
+    /// It need not be signed, because it only triggers a SOA query (RFC 1996 §3.11), which is.
+    pub fn notified(&self, apex: &Name, from: IpAddr) -> bool {
+        let is_primary = |primary: &Primary| primary.server.ip() == from;
         let zone = self.zones.iter().find(|(own, _)| own == apex);
         let zone = zone.filter(|_| self.primaries.iter().any(is_primary));
         if let Some((_, wake)) = zone {
@@ -179,12 +208,17 @@ impl Copies {
             apex,
             zone: None,
             is_unsaved: false,
+            is_foreign: false,
             schedule: Schedule::new(now()),
             end: self.parts.expires.of(apex, &self.primaries),
             error: None,
             reporter: Reporter::new(),
         };
-        copy.resume().await;
+        let inherited = self.snapshots().get(apex).cloned();
+        match inherited {
+            Some(snapshot) => copy.inherit(snapshot),
+            None => copy.resume().await,
+        }
         if !copy.is_served() {
             copy.ask(copy.schedule.expires()).await;
         }
@@ -196,7 +230,11 @@ impl Copies {
             let next = copy.schedule.next();
             tokio::select! {
                 biased;
-                () = at(expires) => copy.expire(),
+                () = at(expires) => {
+                    copy.expire();
+                    // A primary with a lower serial can replace the copy now.
+                    copy.ask(None).await;
+                }
                 () = wake.notified() => {
                     copy.schedule.notified(now());
                     copy.ask(expires).await;
@@ -205,11 +243,37 @@ impl Copies {
             }
         }
     }
+
+    fn snapshots(&self) -> MutexGuard<'_, BTreeMap<Name, CopySnapshot>> {
+        self.snapshots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+// === impl CopySnapshot ===
+
+impl CopySnapshot {
+    /// Returns whether one of `primaries`, with the same key, was a source of the copy.
+    pub fn is_from(&self, primaries: &[Primary]) -> bool {
+        self.primaries.iter().any(|it| primaries.contains(it))
+    }
 }
 
 // === impl Upkeep ===
 
-impl Upkeep<'_> {
+impl<'c> Upkeep<'c> {
+    /// Takes the copy of the previous configuration, which is already served.
+    fn inherit(&mut self, snapshot: CopySnapshot) {
+        let now = now();
+        self.schedule = Schedule::until(snapshot.expires, now);
+        self.show_end(snapshot.expires.saturating_duration_since(now).as_secs());
+        self.is_foreign = !snapshot.is_from(&self.all.primaries);
+        // The store may have changed, too.
+        self.is_unsaved = true;
+        self.zone = Some(snapshot.zone);
+    }
+
     /// Takes the copy that was stored, if there is one.
     async fn resume(&mut self) {
         let Some(store) = self.all.store.clone() else {
@@ -232,6 +296,7 @@ impl Upkeep<'_> {
                 let (zone, serial) = (self.apex, times.serial);
                 info!(%zone, serial, age, "stored copy is served");
                 self.serve(Arc::new(stored.zone));
+                self.update_snapshot();
             }
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(error)) => {
@@ -246,7 +311,7 @@ impl Upkeep<'_> {
     }
 
     /// Asks the primaries, and takes what is new. The copy may expire meanwhile.
-    async fn ask(&mut self, expires: Option<tokio::time::Instant>) {
+    async fn ask(&mut self, expires: Option<Instant>) {
         let result = {
             let mut asking = std::pin::pin!(self.look());
             tokio::select! {
@@ -287,18 +352,15 @@ impl Upkeep<'_> {
                 }
             }
         }
-        self.error = None;
+        (self.error, self.is_foreign) = (None, false);
+        self.update_snapshot();
         let (apex, reporter) = (self.apex, &self.reporter);
-        let ahead = refresh.ahead.map(RefreshError::serial_went_back);
         let failing = refresh
             .others
             .map(|error| problems::primary_fails(apex, &error));
-        let has_problem = ahead.is_some() || failing.is_some();
+        let has_problem = failing.is_some();
         reporter.replace(problems::ZONE_MISSING, None);
-        reporter.replace(
-            problems::ZONE_STALE,
-            ahead.map(|error| problems::zone_stale(apex, &error)),
-        );
+        reporter.replace(problems::ZONE_STALE, None);
         reporter.replace(problems::PRIMARY_FAILS, failing);
         self.store().await;
         if has_problem || self.is_unsaved && self.all.store.is_some() {
@@ -308,6 +370,10 @@ impl Upkeep<'_> {
 
     fn failed(&mut self, error: RefreshError) {
         self.schedule.failed(self.times().as_ref(), now());
+        // The operator is waiting for a corrected serial or a new primary to take effect.
+        if error.is_lower_serial || self.is_foreign {
+            self.schedule.check_again_soon(now());
+        }
         let problem = match &self.zone {
             None => problems::zone_not_loaded(self.apex, &error),
             Some(_) if self.is_served() => problems::zone_stale(self.apex, &error),
@@ -319,6 +385,17 @@ impl Upkeep<'_> {
             warn!(zone = %self.apex, error = %error.cause, problem, hint, "cannot transfer zone");
         });
         self.error = Some(error);
+    }
+
+    fn update_snapshot(&self) {
+        if let Some((zone, expires)) = self.zone.clone().zip(self.schedule.expires()) {
+            let snapshot = CopySnapshot {
+                zone,
+                expires,
+                primaries: self.all.primaries.clone(),
+            };
+            self.all.snapshots().insert(self.apex.clone(), snapshot);
+        }
     }
 
     fn is_served(&self) -> bool {
@@ -336,8 +413,8 @@ impl Upkeep<'_> {
         self.end.set(unix_seconds() + left);
     }
 
-    /// Looks whether a primary has something newer: of several the highest serial counts.
-    async fn look(&self) -> Result<Refresh, RefreshError> {
+    /// Queries all primaries. Returns their serials, the highest first, and why others failed.
+    async fn query_serials(&self) -> (Vec<Answer<'c>>, Option<RefreshError>) {
         let mut asked = tokio::task::JoinSet::new();
         for (index, primary) in self.all.primaries.iter().enumerate() {
             let (primary, apex) = (primary.clone(), self.apex.clone());
@@ -359,13 +436,6 @@ impl Upkeep<'_> {
         // The order of the primaries decides which remedy is shown.
         let position = |server| self.all.primaries.iter().position(|it| it.server == server);
         failures.sort_by_key(|(server, _)| position(*server));
-        if let Some(error) = RefreshError::of(&failures).filter(|_| serials.is_empty()) {
-            return Err(error);
-        }
-        let own = self.zone.as_ref().map(|zone| zone.soa().serial);
-        let is_ahead = |own: &u32| serials.iter().all(|(serial, ..)| is_newer(*own, *serial));
-        let ahead = own.filter(|own| failures.is_empty() && is_ahead(own));
-        serials.retain(|(serial, ..)| own.is_none_or(|own| is_newer(*serial, own)));
         serials.sort_by(
             |(a, first, _), (b, second, _)| match (is_newer(*a, *b), a == b) {
                 (true, _) => std::cmp::Ordering::Less,
@@ -373,9 +443,32 @@ impl Upkeep<'_> {
                 (false, false) => std::cmp::Ordering::Greater,
             },
         );
+        (serials, RefreshError::of(&failures))
+    }
+
+    /// Looks whether a primary has something newer: of several the highest serial counts.
+    async fn look(&self) -> Result<Refresh, RefreshError> {
+        let (mut serials, failures) = self.query_serials().await;
+        if let Some(error) = failures.clone().filter(|_| serials.is_empty()) {
+            return Err(error);
+        }
+        let mut base = self.zone.as_ref().filter(|_| !self.is_foreign);
+        if let Some(own) = base.map(|zone| zone.soa().serial) {
+            let is_confirmed = serials.iter().any(|(serial, ..)| *serial == own);
+            let is_behind = serials.iter().any(|(serial, ..)| is_newer(*serial, own));
+            if is_confirmed || is_behind {
+                serials.retain(|(serial, ..)| is_newer(*serial, own));
+            } else if let Some((serial, _, primary)) = serials.first().filter(|_| self.is_served())
+            {
+                return Err(RefreshError::serial_went_back(primary.server, *serial, own));
+            } else {
+                // RFC 1034 §4.3.5: an expired copy is discarded, so any serial replaces it.
+                base = None;
+            }
+        }
         let (mut zone, mut failed_transfers) = (None, Vec::new());
         for (serial, _, primary) in &serials {
-            match self.transfer(primary, *serial).await {
+            match self.transfer(primary, *serial, base).await {
                 Ok(transferred) => {
                     zone = Some(transferred);
                     break;
@@ -387,17 +480,21 @@ impl Upkeep<'_> {
             Some(error) if zone.is_none() => Err(error),
             others => Ok(Refresh {
                 zone,
-                others: RefreshError::of(&failures).or(others),
-                ahead,
+                others: failures.or(others),
             }),
         }
     }
 
     /// Has a primary send the zone: what is new, or if that is of no use all of it.
-    async fn transfer(&self, primary: &Primary, serial: u32) -> Result<Zone, Failure> {
+    async fn transfer(
+        &self,
+        primary: &Primary,
+        serial: u32,
+        base: Option<&Arc<Zone>>,
+    ) -> Result<Zone, Failure> {
         // It is never closed.
         let _place = self.all.parts.places.acquire().await;
-        if let Some(base) = &self.zone {
+        if let Some(base) = base {
             let changes = primary.transfer(self.apex, Some(Arc::clone(base))).await;
             if let Some(zone) = changes.ok().and_then(|it| self.taken(it, primary)) {
                 return Ok(zone);
@@ -495,7 +592,7 @@ impl Upkeep<'_> {
 }
 
 /// Waits until a time; for ever if there is none.
-async fn at(time: Option<tokio::time::Instant>) {
+async fn at(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,
         None => std::future::pending().await,

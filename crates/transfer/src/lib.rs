@@ -24,6 +24,7 @@ mod store;
 
 pub use copies::Copies;
 pub use copies::CopyParts;
+pub use copies::CopySnapshot;
 pub use expiry::Expiries;
 pub use notices::Notice;
 pub use notices::Notices;

@@ -75,8 +75,12 @@ struct Question {
 // === impl Primary ===
 
 impl Primary {
-    /// The serial that it has of a zone: over UDP, and if that fails over TCP.
-    pub(crate) async fn serial(&self, apex: &Name) -> Result<u32, Failure> {
+    /// Queries the serial of a zone: over UDP, and if that fails over TCP.
+    ///
+    /// # Errors
+    ///
+    /// The failure of the query over TCP.
+    pub async fn serial(&self, apex: &Name) -> Result<u32, Failure> {
         for patience in DATAGRAMS {
             let question = self.question(apex, Rtype::SOA, None);
             if let Ok(Ok(serial)) = timeout(patience, self.ask_datagram(apex, question)).await {

@@ -27,6 +27,8 @@ pub(crate) struct RefreshError {
     pub(crate) cause: String,
     /// How to fix the first of them.
     remedy: String,
+    /// Whether the primaries answer, but all with a lower serial than that of the copy.
+    pub(crate) is_lower_serial: bool,
 }
 
 /// Why a secondary has not acknowledged a NOTIFY.
@@ -50,14 +52,21 @@ impl RefreshError {
         Some(Self {
             cause: causes.collect::<Vec<_>>().join("; "),
             remedy: primary_remedy(*server, first),
+            is_lower_serial: false,
         })
     }
 
-    /// Describes primaries that all have a lower serial than the copy.
-    pub(crate) fn serial_went_back(copy: u32) -> Self {
+    /// Describes a primary whose serial is lower than that of the copy.
+    pub(crate) fn serial_went_back(server: SocketAddr, serial: u32, copy: u32) -> Self {
         Self {
-            cause: format!("the serial on the primary is lower than {copy}, that of the copy"),
-            remedy: format!("Raise the serial on the primary above {copy}."),
+            cause: format!(
+                "the serial {serial} on {server} is lower than {copy}, that of the copy"
+            ),
+            remedy: format!(
+                "Raise the serial on the primary above {copy}. Otherwise, the zone is only \
+                 transferred again when the copy has expired."
+            ),
+            is_lower_serial: true,
         }
     }
 }
@@ -279,6 +288,7 @@ fn store_remedy(error: &io::Error) -> &'static str {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
             "Free some space on the file system of 'store'."
         }
+        ErrorKind::FileTooLarge => "Split the zone, or remove 'store' for it.",
         _ => "Check that 'store' names a directory that the server can write to.",
     }
 }

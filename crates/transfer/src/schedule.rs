@@ -31,8 +31,13 @@ impl Schedule {
     /// With a copy that a primary confirmed some time ago. They are asked at once.
     pub(crate) fn resumed(times: &SoaTimes, age: Duration, now: Instant) -> Self {
         let left = seconds(times.expire).saturating_sub(age);
+        Self::until(now + left, now)
+    }
+
+    /// With a copy that expires at a known time. The primaries are queried at once.
+    pub(crate) fn until(expires: Instant, now: Instant) -> Self {
         Self {
-            expires: Some(now + left),
+            expires: Some(expires),
             ..Self::new(now)
         }
     }
@@ -71,8 +76,8 @@ impl Schedule {
         self.next = now + pause;
     }
 
-    /// A primary or the store has failed although the copy is confirmed. Its recovery should not
-    /// go unnoticed for the whole REFRESH time.
+    /// Shortens the wait, so that the end of a problem does not go unnoticed for the whole REFRESH
+    /// or RETRY time.
     pub(crate) fn check_again_soon(&mut self, now: Instant) {
         self.next = self.next.min(now + LAST_PAUSE);
     }

@@ -17,6 +17,7 @@ use portolan_testkit::process::wait_for;
 
 use super::figure;
 use super::peer::Kind;
+use super::peer::NOTIFY;
 use super::peer::SECRET;
 use super::peer::place;
 use super::peer::transfer;
@@ -299,8 +300,7 @@ fn timing_a_copy_expires_without_its_primary_and_only_then() -> anyhow::Result<(
 fn notify(server: &Server, from: &str) -> anyhow::Result<[u8; 2]> {
     let socket = std::net::UdpSocket::bind((from, 0))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let message = b"\x00\x07\x24\0\0\x01\0\0\0\0\0\0\x07example\x03org\0\0\x06\0\x01";
-    socket.send_to(message, server.addr())?;
+    socket.send_to(NOTIFY, server.addr())?;
     let mut answer = [0; 512];
     let length = socket.recv(&mut answer)?;
     ensure!(
@@ -386,4 +386,70 @@ fn a_stored_copy_is_served_without_the_primary() -> anyhow::Result<()> {
     let is_failed = || response().filter(|response| rcode(response) == ResponseCode::ServFail);
     wait_for(is_failed).with_context(|| copy.output())?;
     Ok(())
+}
+
+/// Reloads a server with `from` replaced by `to` in its Corefile.
+fn reload(server: &Server, from: &str, to: &str) -> anyhow::Result<()> {
+    let reloads = || server.output().matches("Reloading complete").count();
+    let (file, before) = (server.process().directory().join("Corefile"), reloads());
+    std::fs::write(&file, std::fs::read_to_string(&file)?.replace(from, to))?;
+    server.process().signal(Signal::SIGUSR1)?;
+    wait_for(|| (reloads() > before).then_some(())).with_context(|| server.output())
+}
+
+#[test]
+fn an_unsigned_notify_from_the_primary_triggers_a_signed_query() -> anyhow::Result<()> {
+    let key = format!("secret xfr {SECRET}");
+    let lines = format!("tsig {{\n{key}\nrequire all\n}}\ntransfer {{\nto 127.0.0.0/8 key xfr\n}}");
+    let (primary, metrics) = super::serve("www A 192.0.2.1\n", &lines)?;
+    let copy = Server::start(&format!(
+        "example.org:PORT {{\nsecondary {{\ntransfer from {} key xfr\n}}\ntsig {{\n{key}\n}}\n}}\n",
+        primary.addr()
+    ))?;
+    await_address(&copy, 1)?;
+    super::replace(&primary, "www A 192.0.2.2\n")?;
+    let serial = || figure(metrics, "portolan_zone_serial", &[]).ok();
+    wait_for(|| serial().filter(|serial| *serial > 1.0)).context("no new version")?;
+    assert_eq!(notify(&copy, "127.0.0.7")?, [0xa0, 5]);
+    assert_eq!(notify(&copy, "127.0.0.1")?, [0xa4, 0]);
+    await_address(&copy, 2)
+}
+
+#[test]
+fn a_reload_that_changes_the_key_or_the_primary_keeps_the_copy() -> anyhow::Result<()> {
+    let (old, new) = (place(), place());
+    let process = primary(old, &zone(7, 86400, 7))?;
+    let copy = Server::start(&format!(
+        "example.org:PORT {{\nsecondary {{\ntransfer from {old}\n}}\n\
+         tsig {{\nsecret xfr {SECRET}\n}}\n}}\n"
+    ))?;
+    await_address(&copy, 7)?;
+    drop(process);
+    for (from, to) in [
+        (old.to_string(), format!("{old} key xfr")),
+        (format!("{old} key xfr"), new.to_string()),
+    ] {
+        reload(&copy, &from, &to)?;
+        let response = copy.udp().query("www.example.org", RecordType::A)?;
+        assert_eq!(addresses(&response), ips(&["192.0.2.7"]), "{to}");
+    }
+    // The serials of the old primary say nothing about the new one.
+    let _process = primary(new, &zone(1, 86400, 1))?;
+    notify(&copy, "127.0.0.1")?;
+    await_address(&copy, 1)
+}
+
+#[test]
+fn a_view_with_another_primary_does_not_inherit_a_copy() -> anyhow::Result<()> {
+    let (at, down) = (place(), place());
+    let _primary = primary(at, &zone(1, 86400, 1))?;
+    let copy = secondary(&[at], "")?;
+    await_address(&copy, 1)?;
+    let block = format!("example.org:{} {{\n", copy.addr().port());
+    let view = "view tcp {\nexpr proto() == 'tcp'\n}";
+    let both = format!("{block}{view}\nsecondary {{\ntransfer from {down}\n}}\n}}\n{block}");
+    reload(&copy, &block, &both)?;
+    let response = copy.tcp().query("www.example.org", RecordType::A)?;
+    assert_eq!(rcode(&response), ResponseCode::ServFail);
+    await_address(&copy, 1)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -18,6 +19,10 @@ use crate::support::needs;
 
 /// The secret of the key `xfr`, which all have.
 pub(crate) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
+
+/// An unsigned NOTIFY for `example.org` with the ID 7 and without a serial.
+pub(crate) const NOTIFY: &[u8] =
+    b"\x00\x07\x24\0\0\x01\0\0\0\0\0\0\x07example\x03org\0\0\x06\0\x01";
 
 /// Which server it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,16 +73,28 @@ impl Kind {
         primary: SocketAddr,
         signed: bool,
     ) -> anyhow::Result<Peer> {
+        self.secondary_with(addr, primary, signed, Path::new("copy.db"))
+    }
+
+    /// Starts it as a secondary that keeps its copy in `file`.
+    pub(crate) fn secondary_with(
+        self,
+        addr: SocketAddr,
+        primary: SocketAddr,
+        signed: bool,
+        file: &Path,
+    ) -> anyhow::Result<Peer> {
+        let file = file.display();
         let key = |with: &'static str, without: &'static str| if signed { with } else { without };
         let (port, from) = (addr.port(), primary.port());
         let configuration = match self {
             Self::Bind => format!(
-                "zone \"example.org\" {{ type secondary; file \"copy.db\"; notify no; \
+                "zone \"example.org\" {{ type secondary; file \"{file}\"; notify no; \
                  primaries port {from} {{ 127.0.0.1{}; }}; }};\n",
                 key(" key \"xfr\"", "")
             ),
             Self::Nsd => format!(
-                "zone:\n name: example.org\n zonefile: copy.db\n allow-notify: 127.0.0.1 {key}\n \
+                "zone:\n name: example.org\n zonefile: {file}\n allow-notify: 127.0.0.1 {key}\n \
                  request-xfr: 127.0.0.1@{from} {key}\n provide-xfr: 127.0.0.1 NOKEY\n",
                 key = key("xfr", "NOKEY")
             ),
@@ -85,7 +102,7 @@ impl Kind {
                 "remote:\n - id: primary\n   address: 127.0.0.1@{from}\n{}\
                  acl:\n - id: notify\n   address: 127.0.0.1\n   action: notify\n{}\
                  \x20- id: all\n   address: 127.0.0.1\n   action: transfer\n\
-                 zone:\n - domain: example.org\n   master: primary\n   acl: [notify, all]\n",
+                 zone:\n - domain: example.org\n   file: {file}\n   master: primary\n   acl: [notify, all]\n",
                 key("   key: xfr\n", ""),
                 key("   key: xfr\n", ""),
             ),
@@ -196,6 +213,12 @@ impl Peer {
     /// What it wrote.
     pub(crate) fn output(&self) -> String {
         self.process.lines().join("\n")
+    }
+
+    /// Stops it and lets it save its copy.
+    pub(crate) fn stop(mut self) -> anyhow::Result<()> {
+        self.process.signal(Signal::SIGTERM)?;
+        self.process.wait().map(drop)
     }
 
     /// Gives its zones another text.

@@ -18,8 +18,7 @@ use crate::publish::site::eventually;
 use crate::support::{dig, needs, portolan};
 
 #[test]
-fn timing_a_hundred_containers_in_ten_seconds_are_eleven_versions_and_four_notices()
--> anyhow::Result<()> {
+fn timing_a_hundred_containers_in_ten_seconds_are_four_notices() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
@@ -58,17 +57,17 @@ fn timing_a_hundred_containers_in_ten_seconds_are_eleven_versions_and_four_notic
             .run(container(&format!("c{number}"), &name));
     }
 
-    // Each version of a zone file has the next serial.
+    // Each version has a second of its own, and the serial follows the clock.
     let last = serial_with("n99.example.org")?;
     ensure!(
-        (2..=11).contains(&(last - first)),
+        (2..=begin.elapsed().as_secs() + 2).contains(&u64::from(last - first)),
         "{first} to {last} in {:?}",
         begin.elapsed()
     );
     for secondary in secondaries {
         let mut serials = secondary.join().ok().context("it panicked")??;
         serials.retain(|serial| *serial > first);
-        println!("{} versions, {} notices", last - first, serials.len());
+        println!("{} seconds, {} notices", last - first, serials.len());
         ensure!(
             serials.len() <= 4 && serials.last() == Some(&last),
             "{serials:?} of {last}"

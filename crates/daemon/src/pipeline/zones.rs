@@ -4,6 +4,7 @@
 
 mod asked;
 mod assembly;
+mod clock;
 mod copies;
 mod files;
 mod hidden;
@@ -34,6 +35,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::asked::Secondaries;
 use self::assembly::Assembly;
 use self::copies::ZoneCopies;
 use self::files::ZoneFiles;
@@ -164,8 +166,10 @@ impl ZoneOrigins {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Option<BlockZones>> {
+        let block_keys = block.keys.iter().map(|key| format!("{:?}", key.value));
+        let block_id: String = block_keys.chain([block.view_name().to_owned()]).collect();
         // The first directive that has a zone counts.
-        let (copies, notified) = self.copies.of(block, keys);
+        let (copies, notified) = self.copies.of(block, &block_id, keys);
         let given = [
             self.files.of(block).await?,
             copies,
@@ -203,9 +207,8 @@ impl ZoneOrigins {
             aliases(block),
             &local.gateways,
         );
-        let keys = block.keys.iter().map(|key| format!("{:?}", key.value));
-        let identity = keys.chain([block.view_name().to_owned()]).collect();
-        let numbers = self.numbers.of(identity, !block.transfer.is_empty());
+        let secondaries = Secondaries::of(block);
+        let numbers = self.numbers.of(block_id, secondaries.clone(), clock::now());
         let families = self.families.of_block(block)?;
         signing::refuse_presigned(block, &given)?;
         let signing = self
@@ -228,14 +231,7 @@ impl ZoneOrigins {
             families,
             signers,
         );
-        together::serve(
-            assembly,
-            asked::secondaries(block),
-            &self.builder,
-            tasks,
-            stop,
-        )
-        .await;
+        together::serve(assembly, secondaries.servers, &self.builder, tasks, stop).await;
         let stage = Arc::new(
             ZoneStage::new(plugin, served, fallthrough)
                 .like_coredns(is_like_coredns)

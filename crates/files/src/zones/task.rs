@@ -68,6 +68,8 @@ struct Served {
     zone: Arc<Zone>,
     /// Its version.
     version: Version,
+    /// The serial in its file.
+    file_serial: u32,
 }
 
 // === impl ZoneTask ===
@@ -278,6 +280,9 @@ impl ZoneTask {
                 zones.note_mistake(apex.clone(), mistake.to_string());
             }
             let served = zone.served.as_ref();
+            if let Some(served) = served {
+                zones.set_file_serial(apex.clone(), served.file_serial);
+            }
             let served = served.map(|served| Arc::clone(&served.zone));
             zones.insert(apex.clone(), served.ok_or(Absence::NotReady));
         }
@@ -290,6 +295,10 @@ impl ZoneTask {
 impl Followed {
     /// Serves what its files say now.
     fn serve(&mut self, plugin: &'static str, apex: &Name, loaded: Loaded, digest: u64) {
+        let file_serial = loaded.zone.soa().serial;
+        if let Some(served) = &mut self.served {
+            served.file_serial = file_serial;
+        }
         let zone = match &mut self.served {
             None => loaded.zone,
             Some(served) => match served.version.change(loaded.zone, digest) {
@@ -310,6 +319,7 @@ impl Followed {
         let served = self.served.get_or_insert_with(|| Served {
             version: Version::first(&zone, digest),
             zone: Arc::new(zone.clone()),
+            file_serial,
         });
         served.zone = Arc::new(zone);
     }

@@ -9,7 +9,6 @@ use crate::handle::signed;
 use crate::outcome::Outcome;
 use crate::received::Received;
 use crate::received::frame;
-use crate::tsig::Signing;
 use crate::writer;
 
 /// Answers a message that is a notice and for a block that takes some.
@@ -24,9 +23,8 @@ pub(super) fn answer(
     let (outcome, signing) = match signed::verify(block, &query, received, out) {
         Err(outcome) => (outcome, None),
         Ok(signing) => {
-            let key = signing.as_ref().map(Signing::key);
             let (apex, from) = (query.qname.to_name(), received.client.ip());
-            let is_taken = notified.notified(&apex, from, key);
+            let is_taken = notified.notified(&apex, from);
             let rcode = if is_taken {
                 Rcode::NOERROR
             } else {

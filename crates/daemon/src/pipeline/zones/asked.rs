@@ -1,123 +1,81 @@
-//! Which serials secondaries have: after a restart nobody else remembers those of zones
-//! that are numbered here.
+//! The secondaries of a block, and the queries for their serials. After a restart, only they know
+//! a serial that was ahead of the file or the clock.
 
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::time::Duration;
+use std::net::SocketAddr;
 
 use portolan_config::{ServerBlock, TransferClients};
-use portolan_proto::{Message, Name, ResponseWriter, Rtype};
-use portolan_zone::{is_newer, serial_of};
-use tokio::net::UdpSocket;
-use tokio::time::{Instant, timeout_at};
+use portolan_proto::{Name, Rcode};
+use portolan_transfer::{Failure, Primary};
 
-/// The servers that each zone is handed over to.
-pub(super) fn secondaries(block: &ServerBlock) -> Vec<(Vec<Name>, SocketAddr)> {
-    let transfers = block.transfer.iter();
-    let servers = transfers.flat_map(|transfer| {
-        let to = transfer.to.iter().filter_map(|to| match to.clients {
-            TransferClients::Server(server) => Some(server),
-            _ => None,
-        });
-        to.map(|server| (transfer.zones.clone(), server))
-    });
-    servers.collect()
+/// The clients that may transfer the zones of a block.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Secondaries {
+    /// Those that `to` lists by address, each with the zones that it gets.
+    pub(super) servers: Vec<(Vec<Name>, SocketAddr)>,
+    /// The zones for which `to` has `*` or a network, whose secondaries cannot be queried.
+    pub(super) unlisted: Vec<Name>,
 }
 
-/// Asks secondaries for their serials, once. Gives the highest of each zone after a second
-/// at most.
-pub(super) async fn serials(
-    zones: &[Name],
-    secondaries: &[(Vec<Name>, SocketAddr)],
-) -> BTreeMap<Name, u32> {
-    let questions = zones.iter().flat_map(|zone| {
-        let servers = secondaries.iter();
-        let servers = servers.filter(|(within, _)| within.iter().any(|it| zone.is_within(it)));
-        servers.map(move |(_, server)| (zone, *server))
-    });
-    let questions: Vec<(&Name, SocketAddr)> = questions.take(MAX_QUESTIONS).collect();
-    let until = Instant::now() + PATIENCE;
-    let ask = |is_ipv4: bool| {
-        let own = questions.iter().enumerate();
-        let own = own.filter(move |(_, (_, server))| server.is_ipv4() == is_ipv4);
-        ask(
-            own.map(|(id, (zone, server))| (id, *zone, *server))
-                .collect(),
-            is_ipv4,
-            until,
-        )
-    };
-    let (mut highest, others) = tokio::join!(ask(true), ask(false));
-    for (zone, serial) in others {
-        let known = highest.entry(zone).or_insert(serial);
-        if is_newer(serial, *known) {
-            *known = serial;
-        }
-    }
-    highest
-}
+// === impl Secondaries ===
 
-/// Asks servers of one family.
-async fn ask(
-    questions: Vec<(usize, &Name, SocketAddr)>,
-    is_ipv4: bool,
-    until: Instant,
-) -> BTreeMap<Name, u32> {
-    let mut highest: BTreeMap<Name, u32> = BTreeMap::new();
-    let any = match is_ipv4 {
-        true => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-        false => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
-    };
-    if questions.is_empty() {
-        return highest;
-    }
-    let Ok(socket) = UdpSocket::bind(any).await else {
-        return highest;
-    };
-    let first: u16 = rand::random();
-    let id_of = |number: usize| first.wrapping_add(u16::try_from(number).unwrap_or_default());
-    for (number, zone, server) in &questions {
-        let query = ResponseWriter::query_about(id_of(*number), 0, zone, Rtype::SOA);
-        // Whoever cannot be reached has nothing to say.
-        drop(socket.send_to(&query, server).await);
-    }
-    let mut open = questions;
-    let mut buffer = vec![0; 4_096];
-    while !open.is_empty() {
-        let received = timeout_at(until, socket.recv_from(&mut buffer)).await;
-        let Ok(Ok((length, from))) = received else {
-            break;
-        };
-        let octets = buffer.get(..length).unwrap_or_default().to_vec();
-        let Ok(message) = Message::parse(octets) else {
-            continue;
-        };
-        let is_answered = |(number, _, server): &(usize, &Name, SocketAddr)| {
-            id_of(*number) == message.id() && *server == from
-        };
-        let Some(at) = open.iter().position(is_answered) else {
-            continue;
-        };
-        let (_, zone, _) = open.swap_remove(at);
-        if let Some(serial) = serial_of(&message, zone) {
-            let known = highest.entry(zone.clone()).or_insert(serial);
-            if is_newer(serial, *known) {
-                *known = serial;
+impl Secondaries {
+    /// Collects those of all `transfer` directives of a block.
+    pub(super) fn of(block: &ServerBlock) -> Self {
+        let mut all = Self::default();
+        for transfer in &block.transfer {
+            for to in &transfer.to {
+                let zones = transfer.zones.clone();
+                match to.clients {
+                    TransferClients::Server(server) => all.servers.push((zones, server)),
+                    TransferClients::Any | TransferClients::Network(_) => {
+                        all.unlisted.extend(zones);
+                    }
+                }
             }
         }
+        all
     }
-    highest
+
+    /// Returns whether the block transfers nothing.
+    pub(super) fn is_empty(&self) -> bool {
+        self.servers.is_empty() && self.unlisted.is_empty()
+    }
+
+    /// Returns whether a zone may have secondaries.
+    pub(super) fn any_for(&self, apex: &Name) -> bool {
+        let mut listed = self.servers.iter().flat_map(|(zones, _)| zones);
+        listed.any(|zone| apex.is_within(zone)) || self.any_unlisted_for(apex)
+    }
+
+    /// Returns whether a zone may have secondaries that cannot be queried.
+    pub(super) fn any_unlisted_for(&self, apex: &Name) -> bool {
+        self.unlisted.iter().any(|zone| apex.is_within(zone))
+    }
 }
 
-/// How long secondaries may take.
-const PATIENCE: Duration = Duration::from_secs(1);
-
-/// Most questions.
-const MAX_QUESTIONS: usize = 1_000;
+/// Queries a secondary for the serials of zones. Calls `answered` for each final answer, with
+/// `None` if the secondary does not tell. Returns whether all zones got one.
+pub(super) async fn serials(
+    server: SocketAddr,
+    zones: Vec<Name>,
+    mut answered: impl FnMut(Name, Option<u32>),
+) -> bool {
+    let (peer, mut is_complete) = (Primary { server, key: None }, true);
+    for apex in zones {
+        match peer.serial(&apex).await {
+            Err(Failure::Io(_) | Failure::Late(_)) => return false,
+            // The secondary may still be loading its copy.
+            Err(Failure::NoZone(Rcode::SERVFAIL)) => is_complete = false,
+            answer => answered(apex, answer.ok()),
+        }
+    }
+    is_complete
+}
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::{Flags, Rcode};
+    use portolan_proto::Flags;
+    use tokio::net::UdpSocket;
 
     use super::*;
 
@@ -130,11 +88,15 @@ mod tests {
             (Flags::AUTHORITATIVE | Rcode::REFUSED.0, None),
         ] {
             let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-            let secondaries = [(zones.to_vec(), socket.local_addr().unwrap())];
+            let (server, mut found) = (socket.local_addr().unwrap(), None);
 
-            let (found, ()) = tokio::join!(serials(&zones, &secondaries), answer(&socket, bits));
+            let query = serials(server, zones.to_vec(), |_, serial| found = serial);
+            tokio::select! {
+                _ = query => {}
+                () = async { loop { answer(&socket, bits).await; } } => {}
+            }
 
-            assert_eq!(found.into_values().next(), expected, "{bits:#06x}");
+            assert_eq!(found, expected, "{bits:#06x}");
         }
     }
 

@@ -2,21 +2,23 @@
 //! of its local stages, in versions. Knows the time only as it is told.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_cluster::{Versions, ZoneVersion};
-use portolan_proto::{Name, Rtype};
+use portolan_proto::Name;
 use portolan_server::{ServedZones, Startup};
 use portolan_zone::dnssec::{Chained, Signer};
 use portolan_zone::{Absence, Merged, Zone, Zones};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::clock::Now;
 use super::hidden::HiddenNames;
 use super::metrics::{Families, ZoneGauges};
 use super::names::Names;
-use super::numbers::Numbers;
+use super::numbers::{Draft, Numbers, Origin};
 use super::signing::Signers;
 use super::{Given, Numbering};
 
@@ -60,23 +62,12 @@ struct Assembled {
     signer: Option<Arc<Signer>>,
     /// The zone with keys and NSEC chain, as it was served last.
     chained: Option<Chained>,
-    /// Where its serials come from.
-    numbering: Numbering,
-    /// The directive that it comes from.
-    plugin: &'static str,
+    /// Where it and its serials come from.
+    origin: Origin,
     /// Whether it differs from its last version.
     has_changed: bool,
     /// Its figures.
     gauges: ZoneGauges,
-}
-
-/// The time at which something is done.
-#[derive(Clone, Copy)]
-pub(super) struct Now {
-    /// For the pace of versions.
-    pub(super) instant: Instant,
-    /// For serials: seconds of Unix time.
-    pub(super) seconds: u32,
 }
 
 /// What an update leads to.
@@ -120,27 +111,52 @@ impl Assembly {
         }
     }
 
-    /// The zones whose secondaries are to be asked for their serials: all, after a start.
-    /// No version of a zone that is numbered here comes before
-    /// [`go_on_above`](Self::go_on_above) then.
-    pub(super) fn begin_asking(&mut self) -> Vec<Name> {
+    /// After a start, holds back the first version of zones that are numbered here until
+    /// [`end_asking`](Self::end_asking).
+    pub(super) fn begin_asking(&mut self) {
         self.is_asking = self.numbers.is_unused();
-        let mut zones = BTreeSet::new();
-        for given in self.given.iter().filter(|_| self.is_asking) {
-            zones.extend(given.zones.borrow().iter().map(|(apex, _)| apex.clone()));
-        }
-        zones.into_iter().collect()
     }
 
-    /// Takes the serials that secondaries have.
-    pub(super) fn go_on_above(&mut self, copies: BTreeMap<Name, u32>) {
-        for apex in copies.keys() {
-            if let Some(zone) = self.zones.get_mut(apex) {
-                zone.has_changed = true;
-            }
-        }
-        self.numbers.go_on_above(copies);
+    /// Ends the wait for the serials of the secondaries.
+    pub(super) fn end_asking(&mut self) {
         self.is_asking = false;
+    }
+
+    /// Returns the zones `within` some others for which a secondary has not told its serial yet.
+    pub(super) fn unanswered(&self, within: &[Name], server: SocketAddr) -> Vec<Name> {
+        let apexes = self.now.iter().map(|(apex, _)| apex);
+        let apexes = apexes.filter(|apex| within.iter().any(|zone| apex.is_within(zone)));
+        let open = apexes.filter(|apex| !self.numbers.has_answered(server, apex));
+        open.cloned().collect()
+    }
+
+    /// Takes the answer of a secondary, and returns whether the zone needs a new version for it.
+    pub(super) fn secondary_answered(
+        &mut self,
+        server: SocketAddr,
+        apex: &Name,
+        serial: Option<u32>,
+    ) -> bool {
+        let is_ahead = self.numbers.secondary_answered(server, apex, serial);
+        let zone = self.zones.get_mut(apex).filter(|_| is_ahead);
+        zone.map(|zone| zone.has_changed = true).is_some()
+    }
+
+    /// Gives a new version to the zones whose serial is to catch up with the clock.
+    pub(super) fn catch_up(&mut self) {
+        for (apex, zone) in &mut self.zones {
+            zone.has_changed |= self.numbers.catch_up(apex);
+        }
+    }
+
+    /// Returns when the block was first served, which may have been before a reload.
+    pub(super) fn started(&self) -> Instant {
+        self.numbers.started()
+    }
+
+    /// Returns the versions that are published.
+    pub(super) fn published(&self) -> watch::Receiver<Arc<Zones>> {
+        self.served.versions()
     }
 
     /// Other members of the cluster, which are heard.
@@ -156,7 +172,7 @@ impl Assembly {
     /// Another member has a version of a zone.
     pub(super) fn hear(&mut self, member: &Arc<str>, version: &ZoneVersion, now: Instant) {
         let zone = self.zones.get_mut(&version.zone);
-        let plugin = zone.as_ref().map(|zone| zone.plugin);
+        let plugin = zone.as_ref().map(|zone| zone.origin.plugin);
         if self.numbers.hear(member, version, plugin, now)
             && let Some(zone) = zone
         {
@@ -185,20 +201,27 @@ impl Assembly {
         // A version without the names that were there before a restart would take them
         // from all secondaries.
         let is_numbered_here = |zone: &Assembled| !zone.has_own_serial();
-        let is_early =
-            !self.startup.is_over() || self.is_asking && self.zones.values().any(is_numbered_here);
+        let waits_for_clock =
+            |zone: &Assembled| zone.has_changed && self.numbers.must_wait(&zone.draft(), now);
+        let is_early = !self.startup.is_over()
+            || self.is_asking && self.zones.values().any(is_numbered_here)
+            || self.zones.values().any(waits_for_clock);
         if is_early {
-            self.next = Some(now.instant + LOOK);
+            self.next = self.next.max(Some(now.instant + LOOK));
         }
         let is_due = has_changed && self.next.is_none_or(|next| next <= now.instant);
         if is_due {
-            touched.extend(self.number(now.seconds));
+            touched.extend(self.number(now));
             self.next = Some(now.instant + PACE);
         }
         let mut replaced = Vec::new();
         if !touched.is_empty() {
             for apex in touched {
                 if let Some(zone) = self.zones.get_mut(&apex) {
+                    if zone.has_changed {
+                        let serial = self.numbers.provisional(&zone.draft(), now);
+                        zone.merged = zone.merged.with_serial(serial);
+                    }
                     self.now.insert(apex, Ok(Arc::new(zone.served().clone())));
                 }
             }
@@ -235,28 +258,32 @@ impl Assembly {
         if !self.given.iter().any(is_told) {
             return touched;
         }
-        let (mut given, mut numberings) = (Zones::default(), BTreeMap::new());
+        let (mut given, mut origins) = (Zones::default(), BTreeMap::new());
         for directive in &mut self.given {
             let zones = directive.zones.borrow_and_update();
             for (apex, _) in zones.iter() {
-                numberings
-                    .entry(apex.clone())
-                    .or_insert((directive.numbering, directive.plugin));
+                origins.entry(apex.clone()).or_insert_with(|| Origin {
+                    numbering: directive.numbering,
+                    plugin: directive.plugin,
+                    file_serial: zones.file_serial(apex),
+                    takes_local_names: self.names.overlap(apex),
+                });
             }
             given.join(&zones);
         }
         let known = self.now.iter().map(|(apex, _)| apex);
-        let gone = known.filter(|apex| !numberings.contains_key(*apex));
+        let gone = known.filter(|apex| !origins.contains_key(*apex));
         for apex in gone.cloned().collect::<Vec<Name>>() {
             self.now.remove(&apex);
             self.zones.remove(&apex);
+            self.numbers.clear_problem(&apex);
             touched.insert(apex);
         }
         for (apex, zone) in given.iter() {
-            let known = self.zones.get(apex);
+            let origin = origins.get(apex).copied().unwrap_or_default();
+            let known = self.zones.get(apex).filter(|known| known.origin == origin);
             match zone {
                 Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
-                    let origin = numberings.get(apex).copied().unwrap_or_default();
                     let assembled = self.assembled(apex, base, origin);
                     self.zones.insert(apex.clone(), assembled);
                     self.now.insert(apex.clone(), Ok(Arc::clone(base)));
@@ -272,24 +299,14 @@ impl Assembly {
         touched
     }
 
-    /// A zone as a directive has it now, with the serial that it had.
-    fn assembled(
-        &self,
-        apex: &Name,
-        base: &Arc<Zone>,
-        (numbering, plugin): (Numbering, &'static str),
-    ) -> Assembled {
-        let mut merged = Merged::new((**base).clone());
-        if let Some(known) = self.zones.get(apex) {
-            merged = merged.with_serial(known.merged.zone().soa().serial);
-        }
+    /// A zone as a directive has it now.
+    fn assembled(&self, apex: &Name, base: &Arc<Zone>, origin: Origin) -> Assembled {
         Assembled {
             base: Arc::clone(base),
-            merged,
+            merged: Merged::new((**base).clone()),
             signer: None,
             chained: self.zones.get(apex).and_then(|known| known.chained.clone()),
-            numbering,
-            plugin,
+            origin,
             has_changed: true,
             gauges: self.families.zone(apex),
         }
@@ -331,7 +348,9 @@ impl Assembly {
             let hidden = BTreeSet::from_iter(hidden);
             for (name, claims) in &claims {
                 match hidden.contains(name) {
-                    true => self.hidden.insert(name, claims, &zone.base, zone.plugin),
+                    true => self
+                        .hidden
+                        .insert(name, claims, &zone.base, zone.origin.plugin),
                     false => self.hidden.remove(name),
                 }
             }
@@ -362,24 +381,13 @@ impl Assembly {
     }
 
     /// Gives the zones that have changed their next serials, and says which these are.
-    fn number(&mut self, seconds: u32) -> Vec<Name> {
+    fn number(&mut self, now: Now) -> Vec<Name> {
         let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
         let numbered = changed.map(|(apex, zone)| {
             zone.has_changed = false;
-            let is_signed = zone.base.rrset(apex, Rtype::RRSIG).is_some();
-            let serial = if is_signed {
-                // The signature of the SOA covers the serial.
-                zone.base.soa().serial
-            } else {
-                let (both, versions) = ((&*zone.base, zone.merged.zone()), self.versions.as_ref());
-                self.numbers.next(
-                    both,
-                    zone.signer.as_deref(),
-                    zone.numbering,
-                    seconds,
-                    versions,
-                )
-            };
+            let serial = self
+                .numbers
+                .next(&zone.draft(), now, self.versions.as_ref());
             zone.merged = zone.merged.with_serial(serial);
             let served = zone.served().clone();
             zone.gauges.set(&served);
@@ -404,9 +412,18 @@ impl Assembled {
         }
     }
 
+    fn draft(&self) -> Draft<'_> {
+        Draft {
+            base: &self.base,
+            merged: self.merged.zone(),
+            signer: self.signer.as_deref(),
+            origin: self.origin,
+        }
+    }
+
     /// Whether its serial is that of its origin, for it has no other names.
     fn has_own_serial(&self) -> bool {
-        self.numbering != Numbering::Clock
+        self.origin.numbering != Numbering::Clock
             && self.signer.is_none()
             && self.merged.zone().digest() == self.base.digest()
     }

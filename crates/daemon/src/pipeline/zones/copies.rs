@@ -1,8 +1,9 @@
 //! The `secondary` directive: zones of other servers, copied.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use portolan_config as config;
 use portolan_config::ServerBlock;
@@ -18,7 +19,8 @@ use super::{Given, Numbering};
 use crate::readiness::Holder;
 use crate::translate;
 
-/// The copies that are kept. A reload keeps those of a directive that did not change.
+/// The copies that are kept. A reload keeps those of a directive that did not change, and a
+/// changed directive starts with the zones of its predecessor.
 pub(super) struct ZoneCopies {
     /// What they share.
     parts: CopyParts,
@@ -36,6 +38,8 @@ struct Running {
     identity: Identity,
     /// The copies.
     copies: Arc<Copies>,
+    /// The keys and views of the server blocks that have used them.
+    blocks: Mutex<BTreeSet<String>>,
     /// Whether readiness waits for them, or has done so.
     is_counted: AtomicBool,
     /// Ends the tasks that keep them.
@@ -76,11 +80,13 @@ impl ZoneCopies {
     pub(super) fn of(
         &self,
         block: &ServerBlock,
+        block_id: &str,
         keys: &Keys,
     ) -> (Vec<Given>, Option<Arc<dyn Notified>>) {
         let (mut given, mut listeners) = (Vec::new(), Vec::new());
         for directive in &block.secondary {
-            let running = self.keep(identity(directive, keys));
+            let running = self.keep(identity(directive, keys), block_id);
+            running.blocks().insert(block_id.to_owned());
             let fallthrough = translate::fallthrough(directive.fallthrough.as_ref());
             let zones = directive.zones.iter().cloned();
             listeners.push(Arc::clone(&running.copies));
@@ -110,7 +116,7 @@ impl ZoneCopies {
     }
 
     /// The copies of a directive: those that are kept already, or new ones.
-    fn keep(&self, identity: Identity) -> Arc<Running> {
+    fn keep(&self, identity: Identity, block_id: &str) -> Arc<Running> {
         let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|running| running.strong_count() > 0);
         let mut running = all.iter().filter_map(Weak::upgrade);
@@ -122,7 +128,18 @@ impl ZoneCopies {
             primaries,
             store,
         } = identity.clone();
-        let copies = Arc::new(Copies::new(zones, primaries, store, self.parts.clone()));
+        // Another block or view may have a different zone of the same name.
+        let previous = |apex: &Name| {
+            let mut newest_first = all.iter().rev().filter_map(Weak::upgrade);
+            newest_first.find_map(|it| {
+                let snapshot = it.copies.snapshot(apex)?;
+                let is_same_zone =
+                    it.blocks().contains(block_id) || snapshot.is_from(&identity.primaries);
+                is_same_zone.then_some(snapshot)
+            })
+        };
+        let parts = self.parts.clone();
+        let copies = Arc::new(Copies::new(zones, primaries, store, parts, previous));
         let stop = self.stop.child_token();
         for index in 0..copies.count() {
             let keep = Arc::clone(&copies).keep(index);
@@ -132,12 +149,21 @@ impl ZoneCopies {
         let running = Arc::new(Running {
             identity,
             copies,
+            blocks: Mutex::default(),
             is_counted: AtomicBool::new(false),
             _guard: stop.clone().drop_guard(),
             stop,
         });
         all.push(Arc::downgrade(&running));
         running
+    }
+}
+
+// === impl Running ===
+
+impl Running {
+    fn blocks(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -157,9 +183,9 @@ fn identity(directive: &config::SecondaryZones, keys: &Keys) -> Identity {
 // === impl Listeners ===
 
 impl Notified for Listeners {
-    fn notified(&self, apex: &Name, from: IpAddr, key: Option<&Name>) -> bool {
+    fn notified(&self, apex: &Name, from: IpAddr) -> bool {
         // All of them hear it.
-        let heard = self.0.iter().map(|copies| copies.notified(apex, from, key));
+        let heard = self.0.iter().map(|copies| copies.notified(apex, from));
         heard.fold(false, |any, heard| any | heard)
     }
 }

@@ -71,6 +71,14 @@ impl Names {
         names
     }
 
+    /// Returns whether a stage can have names in a zone, whether or not it has any now.
+    pub(super) fn overlap(&self, apex: &Name) -> bool {
+        let overlaps = |zone: &Name| apex.is_within(zone) || zone.is_within(apex);
+        let is_reverse = apex.labels().last() == Some(&b"arpa"[..]);
+        let mut layers = self.layers.iter();
+        layers.any(|layer| layer.zones.iter().any(overlaps) || layer.is_hosts && is_reverse)
+    }
+
     /// What each stage says about a name.
     pub(super) fn claims(&self, name: &Name) -> Claims {
         let mut claims = Claims::default();

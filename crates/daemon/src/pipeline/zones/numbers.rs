@@ -1,104 +1,143 @@
 //! The serials of a block's zones, which outlast a configuration and are those of all
 //! members of a cluster.
+//!
+//! Nothing is stored across a restart. A transferred zone whose content is not that of its origin
+//! alone therefore takes its serial from the clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use portolan_cluster::{Versions, ZoneVersion};
-use portolan_problems::Reporter;
-use portolan_proto::Name;
+use portolan_problems::{Kind, Problem, Reporter};
+use portolan_proto::{Name, Rtype};
 use portolan_zone::dnssec::Signer;
 use portolan_zone::{Row, Serials, Zone, is_newer};
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::asked::Secondaries;
+use super::clock::Now;
 use super::{Numbering, problems};
 
-/// The serials of the zones of one server block. Clones are the same.
-#[derive(Clone, Debug, Default)]
+/// The serials of the zones of one server block.
+#[derive(Debug)]
 pub(super) struct Numbers {
     /// The serials.
     all: Arc<Mutex<All>>,
-    /// Whether other servers may have copies of the zones.
-    is_transferred: bool,
-    reporter: Arc<Reporter>,
+    secondaries: Secondaries,
+    reporter: Reporter,
 }
 
 /// All serials of a block.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct All {
     /// Those given, by apex.
     given: BTreeMap<Name, Number>,
-    /// Those that secondaries had when this process started.
+    /// Those of secondaries, which the next version has to exceed.
     copies: BTreeMap<Name, u32>,
+    /// The secondaries that have answered for a zone since the start.
+    answered: BTreeSet<(SocketAddr, Name)>,
+    started: Now,
 }
 
 /// The serials of all blocks, by their keys and views.
 #[derive(Debug, Default)]
 pub(super) struct AllNumbers(Mutex<BTreeMap<String, Arc<Mutex<All>>>>);
 
+/// A zone that needs a serial.
+pub(super) struct Draft<'z> {
+    /// The zone as its directive has it.
+    pub(super) base: &'z Zone,
+    /// The zone with the local names.
+    pub(super) merged: &'z Zone,
+    pub(super) signer: Option<&'z Signer>,
+    pub(super) origin: Origin,
+}
+
+/// Where a zone and its serials come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Origin {
+    pub(super) numbering: Numbering,
+    pub(super) plugin: &'static str,
+    /// The serial in the file, which is lower than that of the zone after an edit that kept it.
+    pub(super) file_serial: Option<u32>,
+    /// Whether the block has a source of local names for the zone.
+    pub(super) takes_local_names: bool,
+}
+
 /// The serial of a zone.
 #[derive(Debug)]
 struct Number {
     /// The serial.
     serials: Serials,
+    /// The Unix time at which it last changed.
+    changed_at: u32,
+    mode: Mode,
+    /// Whether the next version is to reach the clock even if the content is the same.
+    catches_up: bool,
     /// Members that have another content, with the first and the last time that they said so.
     apart: BTreeMap<Arc<str>, (Instant, Instant)>,
+}
+
+/// How the last version of a zone was numbered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    /// An unchanged copy has the serial of its primary, even if that falls.
+    Primary,
+    /// The serial of the origin, raised where that has not risen.
+    Counter,
+    Clock,
 }
 
 // === impl Numbers ===
 
 impl Numbers {
-    /// The serial of a zone that has names merged in: `base` is the zone without them,
-    /// `seconds` the time. Other members are told, if there are some.
-    pub(super) fn next(
-        &self,
-        (base, merged): (&Zone, &Zone),
-        signer: Option<&Signer>,
-        numbering: Numbering,
-        seconds: u32,
-        versions: Option<&Versions>,
-    ) -> u32 {
-        let (apex, given) = (base.apex(), base.soa().serial);
-        let content = merged.digest() ^ signer.map_or(0, Signer::digest);
-        // To secondaries and members the serial of a file stands for the file alone. Where there
-        // are none, it is that of the first version, whatever is merged in.
-        let is_shared = self.is_transferred || versions.is_some();
-        let first = if is_shared { base.digest() } else { content };
-        let mut all = self.lock();
-        let copy = all.copies.remove(apex);
-        let number = all.given.entry(apex.clone()).or_insert_with(|| Number {
-            serials: match numbering {
-                Numbering::Origin | Numbering::Copied => Serials::new(given, first),
-                Numbering::Clock => Serials::new(seconds.wrapping_sub(1), !content),
-            },
-            apart: BTreeMap::new(),
-        });
-        let serials = &mut number.serials;
-        if let Some(versions) = versions {
-            serials.set_row(Row::of(versions.number()));
+    /// Returns the serial of a zone's next version, and tells it to the other members, if any.
+    pub(super) fn next(&self, zone: &Draft<'_>, now: Now, versions: Option<&Versions>) -> u32 {
+        let (apex, given, content) = (zone.base.apex(), zone.base.soa().serial, zone.content());
+        if zone.has_signed_serial() {
+            self.clear_problem(apex);
+            return given;
         }
-        let is_given = numbering != Numbering::Clock && content == base.digest();
-        let mut serial = match numbering {
-            _ if is_given => serials.adopt(content, given),
-            // A secondary that is ahead after a restart would keep its copy until the signatures
-            // expire, and not each can be asked. So the serial rises with the clock.
-            Numbering::Origin | Numbering::Copied if is_shared && signer.is_some() => serials
-                .change(
-                    content,
-                    given.wrapping_add(seconds.saturating_sub(SIGNED_SINCE)),
-                ),
-            Numbering::Origin | Numbering::Copied => serials.change(content, given),
-            Numbering::Clock => serials.change(content, seconds),
+        let mut all = self.lock();
+        let clock = self.clock_serial(zone, now, versions.is_some());
+        // A member's serial rises by up to 64 with each change. Following the clock at half speed
+        // leaves room for that below the serial with which the next start begins.
+        let uptime = now.instant.saturating_duration_since(all.started.instant);
+        let reserve = match versions.is_some() && self.secondaries.any_for(apex) {
+            true => u32::try_from(uptime.as_secs() / 2).unwrap_or_default(),
+            false => 0,
         };
-        // With an equal serial, a secondary may have other names than this server has now.
-        // The primary of a copy knows what it has given to whom.
-        let is_raised = !(is_given && numbering == Numbering::Copied);
-        let is_stuck =
-            |copy: &u32| is_raised && is_newer(*copy, serial) || !is_given && *copy == serial;
-        if let Some(copy) = copy.filter(is_stuck) {
-            serial = serials.surpass(copy).unwrap_or(serial);
+        let least = clock.map(|clock| clock.wrapping_sub(reserve));
+        let before = all.given.get(apex).map(|number| number.serials.serial());
+        // With an equal serial, a secondary may have the names from before the restart.
+        let equal_is_ahead = before.is_none() && (clock.is_some() || !zone.is_plain());
+        let copy = all.copies.remove(apex);
+        let number = all.given.entry(apex.clone()).or_insert_with(|| {
+            // To secondaries and members the serial of a file stands for the file alone. Where
+            // there are none, it is that of the first version, whatever is merged in.
+            let is_shared = !self.secondaries.is_empty() || versions.is_some();
+            Number::new(match least {
+                Some(least) => Serials::new(least.wrapping_sub(1), !content),
+                None if is_shared => Serials::new(given, zone.base.digest()),
+                None => Serials::new(given, content),
+            })
+        });
+        if let Some(versions) = versions {
+            number.serials.set_row(Row::of(versions.number()));
+        }
+        let mut serial = number.renumber(zone, least);
+        let is_ahead = |copy: &u32| is_newer(*copy, serial) || equal_is_ahead && *copy == serial;
+        if let Some(copy) = copy
+            .filter(is_ahead)
+            .filter(|_| number.mode != Mode::Primary)
+        {
+            serial = number.serials.surpass(copy).unwrap_or(serial);
+        }
+        if before != Some(serial) {
+            number.changed_at = now.seconds;
         }
         if let Some(versions) = versions {
             let zone = apex.clone();
@@ -108,7 +147,42 @@ impl Numbers {
                 content,
             });
         }
+        self.report_lead(zone, serial, clock);
         serial
+    }
+
+    /// Returns the serial that queries see until the next version of a zone.
+    pub(super) fn provisional(&self, zone: &Draft<'_>, now: Now) -> u32 {
+        let (apex, given) = (zone.base.apex(), zone.base.soa().serial);
+        match self.lock().given.get(apex) {
+            _ if zone.has_signed_serial() => given,
+            Some(number) => number.serials.serial(),
+            None => self.transferred_clock_serial(zone, now).unwrap_or(given),
+        }
+    }
+
+    /// Returns whether a version has to wait for the next second, because the serial of this one
+    /// may be in use. That includes the second of the start, in which the previous process may
+    /// have ended.
+    pub(super) fn must_wait(&self, zone: &Draft<'_>, now: Now) -> bool {
+        let all = self.lock();
+        let number = all.given.get(zone.base.apex());
+        let is_used = match number {
+            Some(number) if number.serials.content() == zone.content() => false,
+            Some(number) => number.changed_at == now.seconds,
+            None => all.started.seconds == now.seconds,
+        };
+        is_used && self.transferred_clock_serial(zone, now).is_some()
+    }
+
+    /// Lets the next version of a zone reach the clock, if it has secondaries that cannot be
+    /// queried. Returns whether it does.
+    pub(super) fn catch_up(&self, apex: &Name) -> bool {
+        self.lock().given.get_mut(apex).is_some_and(|number| {
+            number.catches_up =
+                number.mode == Mode::Clock && self.secondaries.any_unlisted_for(apex);
+            number.catches_up
+        })
     }
 
     /// Whether this process has given no serial yet.
@@ -116,9 +190,39 @@ impl Numbers {
         self.lock().given.is_empty()
     }
 
-    /// Takes the serials that secondaries have, to go on above them.
-    pub(super) fn go_on_above(&self, copies: BTreeMap<Name, u32>) {
-        self.lock().copies = copies;
+    /// Returns when the block was first served.
+    pub(super) fn started(&self) -> Instant {
+        self.lock().started.instant
+    }
+
+    /// Returns whether a secondary has answered for a zone since the start.
+    pub(super) fn has_answered(&self, server: SocketAddr, apex: &Name) -> bool {
+        self.lock().answered.contains(&(server, apex.clone()))
+    }
+
+    /// Takes the answer of a secondary, and returns whether it is ahead of the last version.
+    pub(super) fn secondary_answered(
+        &self,
+        server: SocketAddr,
+        apex: &Name,
+        serial: Option<u32>,
+    ) -> bool {
+        let mut all = self.lock();
+        all.answered.insert((server, apex.clone()));
+        let own = all.given.get(apex).map(|number| number.serials.serial());
+        let Some(serial) = serial.filter(|it| own.is_none_or(|own| is_newer(*it, own))) else {
+            return false;
+        };
+        let highest = all.copies.entry(apex.clone()).or_insert(serial);
+        if is_newer(serial, *highest) {
+            *highest = serial;
+        }
+        own.is_some()
+    }
+
+    /// Clears the problem of a zone's serial.
+    pub(super) fn clear_problem(&self, apex: &Name) {
+        self.reporter.clear(SERIAL_AHEAD, &problems::subject(apex));
     }
 
     /// Another member has a version. Says whether the zone gets another serial for it.
@@ -131,7 +235,13 @@ impl Numbers {
         now: Instant,
     ) -> bool {
         let mut all = self.lock();
-        let Some(Number { serials, apart }) = all.given.get_mut(&version.zone) else {
+        let Some(Number {
+            serials,
+            apart,
+            mode,
+            ..
+        }) = all.given.get_mut(&version.zone)
+        else {
             return false;
         };
         apart.retain(|_, (_, last)| now < *last + FORGOTTEN);
@@ -154,7 +264,42 @@ impl Numbers {
                 }
             }
         }
-        serials.hear(version.serial, version.content).is_some()
+        *mode != Mode::Primary && serials.hear(version.serial, version.content).is_some()
+    }
+
+    /// Returns the serial that the clock gives a zone now, if the zone follows the clock.
+    fn clock_serial(&self, zone: &Draft<'_>, now: Now, is_clustered: bool) -> Option<u32> {
+        let has_local_names = match zone.origin.numbering {
+            Numbering::Clock => return Some(now.seconds),
+            // Having no local names now says nothing about the time before the restart.
+            Numbering::Origin => zone.origin.takes_local_names || !zone.is_plain(),
+            // A copy keeps the serial of its primary for as long as it can.
+            Numbering::Copied => !zone.is_plain(),
+        };
+        let is_signed = zone.signer.is_some() && (is_clustered || !self.secondaries.is_empty());
+        let follows = is_signed || has_local_names && self.secondaries.any_for(zone.base.apex());
+        // The Unix time itself is lower than a serial of the form YYYYMMDDnn.
+        follows.then(|| {
+            zone.written_serial()
+                .wrapping_add(now.seconds.saturating_sub(EPOCH))
+        })
+    }
+
+    fn transferred_clock_serial(&self, zone: &Draft<'_>, now: Now) -> Option<u32> {
+        self.clock_serial(zone, now, false)
+            .filter(|_| !zone.has_signed_serial() && self.secondaries.any_for(zone.base.apex()))
+    }
+
+    /// Reports a serial that a restart would lower, unnoticed by secondaries that cannot be queried.
+    fn report_lead(&self, zone: &Draft<'_>, serial: u32, clock: Option<u32>) {
+        let apex = zone.base.apex();
+        let safe = clock.map_or_else(|| zone.written_serial(), |it| it.wrapping_add(MAX_LEAD));
+        let is_ahead = zone.origin.numbering != Numbering::Clock && is_newer(serial, safe);
+        if is_ahead && self.secondaries.any_unlisted_for(apex) {
+            self.reporter.raise(serial_ahead(zone, serial));
+        } else {
+            self.clear_problem(apex);
+        }
     }
 
     /// All serials, locked.
@@ -167,18 +312,119 @@ impl Numbers {
 
 impl AllNumbers {
     /// The serials of the block with these keys.
-    pub(super) fn of(&self, keys: String, is_transferred: bool) -> Numbers {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn of(&self, keys: String, secondaries: Secondaries, now: Now) -> Numbers {
+        let mut blocks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = blocks.entry(keys).or_insert_with(|| {
+            Arc::new(Mutex::new(All {
+                given: BTreeMap::new(),
+                copies: BTreeMap::new(),
+                answered: BTreeSet::new(),
+                started: now,
+            }))
+        });
         Numbers {
-            all: Arc::clone(all.entry(keys).or_default()),
-            is_transferred,
-            reporter: Arc::default(),
+            all: Arc::clone(all),
+            secondaries,
+            reporter: Reporter::new(),
         }
     }
 }
 
-/// 2026-01-01: the seconds since then are added to the serial of a signed zone.
-const SIGNED_SINCE: u32 = 1_767_225_600;
+// === impl Draft ===
+
+impl Draft<'_> {
+    fn content(&self) -> u64 {
+        self.merged.digest() ^ self.signer.map_or(0, Signer::digest)
+    }
+
+    /// Whether the zone has neither local names nor signatures that are made here.
+    fn is_plain(&self) -> bool {
+        self.content() == self.base.digest()
+    }
+
+    /// Whether a signature that was made elsewhere covers the serial.
+    fn has_signed_serial(&self) -> bool {
+        self.base.rrset(self.base.apex(), Rtype::RRSIG).is_some()
+    }
+
+    /// The serial that the origin would give after a restart.
+    fn written_serial(&self) -> u32 {
+        let of_zone = || self.base.soa().serial;
+        self.origin.file_serial.unwrap_or_else(of_zone)
+    }
+}
+
+// === impl Number ===
+
+impl Number {
+    fn new(serials: Serials) -> Self {
+        Self {
+            serials,
+            changed_at: 0,
+            mode: Mode::Primary,
+            catches_up: false,
+            apart: BTreeMap::new(),
+        }
+    }
+
+    /// Numbers the content of a zone. `clock` is its lowest serial if it follows the clock.
+    fn renumber(&mut self, zone: &Draft<'_>, clock: Option<u32>) -> u32 {
+        let (given, content) = (zone.base.soa().serial, zone.content());
+        let is_plain_copy = zone.origin.numbering == Numbering::Copied && zone.is_plain();
+        match clock {
+            Some(clock) => {
+                self.serials.change(content, clock);
+                if std::mem::take(&mut self.catches_up) {
+                    self.serials.surpass(clock.wrapping_sub(1));
+                }
+            }
+            None if is_plain_copy && self.mode == Mode::Primary => {
+                self.serials = Serials::new(given, content);
+            }
+            None if zone.is_plain() => {
+                self.serials.adopt(content, given);
+            }
+            None => {
+                self.serials.change(content, given);
+            }
+        }
+        let serial = self.serials.serial();
+        self.mode = match clock {
+            Some(_) => Mode::Clock,
+            None if is_plain_copy && serial == given => Mode::Primary,
+            None => Mode::Counter,
+        };
+        serial
+    }
+}
+
+fn serial_ahead(zone: &Draft<'_>, serial: u32) -> Problem {
+    let (apex, written) = (zone.base.apex(), zone.written_serial());
+    let place = match zone.origin.numbering {
+        Numbering::Copied => "on the primary",
+        Numbering::Origin | Numbering::Clock => "in the zone file",
+    };
+    let subject = problems::subject(apex);
+    let title = format!("A restart would lower the serial of the zone {subject}.");
+    Problem::new(SERIAL_AHEAD, subject, title)
+        .with_detail(format!(
+            "It is served with the serial {serial}, but has {written} {place}. After a restart, \
+             secondaries that 'to' does not list by address would ignore changes."
+        ))
+        .with_remedy(format!(
+            "Set the serial {place} above the one that is served, and raise it with every change."
+        ))
+        .with_plugin(zone.origin.plugin)
+        .with_zone(apex)
+}
+
+const SERIAL_AHEAD: Kind = Kind::warning("serial_ahead");
+
+/// 2026-01-01: the seconds since then are added to the serial of a zone that follows the clock.
+const EPOCH: u32 = 1_767_225_600;
+
+/// The seconds by which a serial may be ahead of the clock before that is a problem.
+const MAX_LEAD: u32 = 86_400;
 
 /// Members whose names are on their way have other contents for less than this.
 const LONG: Duration = Duration::from_mins(1);
@@ -188,3 +434,6 @@ const FORGOTTEN: Duration = Duration::from_mins(2);
 
 /// Most members of which it is known that their contents differ.
 const MAX_APART: usize = 256;
+
+#[cfg(test)]
+mod tests;

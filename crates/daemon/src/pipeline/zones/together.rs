@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use portolan_cluster::ZoneVersion;
 use portolan_proto::Name;
@@ -11,9 +11,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::asked;
-use super::assembly::{Assembly, Now, Updated};
+use super::assembly::{Assembly, Updated};
+use super::clock::now;
 use super::signing::Signers;
 use crate::builder::{BuilderHandle, Follower};
 
@@ -38,10 +40,9 @@ pub(super) async fn serve(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
-    let unknown = match secondaries.is_empty() {
-        true => Vec::new(),
-        false => assembly.begin_asking(),
-    };
+    if !secondaries.is_empty() {
+        assembly.begin_asking();
+    }
     let (changes, versions) = (assembly.changes(), assembly.versions().cloned());
     let key_changes = assembly.signers().map(Signers::changes);
     let (due, mut is_due) = watch::channel(None);
@@ -73,14 +74,9 @@ pub(super) async fn serve(
         }));
     }
     together.follow();
-    if !unknown.is_empty() {
-        let together = Arc::clone(&together);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
-            let copies = asked::serials(&unknown, &secondaries).await;
-            together.lock().go_on_above(copies);
-            together.follow();
-        }));
-    }
+    together.query_secondaries(secondaries);
+    let catch_up = Arc::clone(&together).catch_up();
+    tasks.spawn(stop.clone().run_until_cancelled_owned(catch_up));
     tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
         loop {
             let due = *is_due.borrow_and_update();
@@ -108,6 +104,69 @@ impl Together {
                     together.follow();
                 }
             }));
+    }
+
+    /// Starts to query the secondaries for their serials.
+    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Vec<Name>, SocketAddr)>) {
+        if secondaries.is_empty() {
+            return;
+        }
+        let first_round = TaskTracker::new();
+        for (within, server) in secondaries {
+            let query = Arc::clone(self).query_secondary(within, server, first_round.token());
+            self.tasks
+                .spawn(self.stop.clone().run_until_cancelled_owned(query));
+        }
+        first_round.close();
+        let together = Arc::clone(self);
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
+                // A later answer leads to another version.
+                drop(tokio::time::timeout(FIRST_QUERY_WAIT, first_round.wait()).await);
+                together.lock().end_asking();
+                together.follow();
+            }));
+    }
+
+    /// Queries a secondary until it has answered once for each zone, including those that appear
+    /// later.
+    async fn query_secondary(
+        self: Arc<Self>,
+        within: Vec<Name>,
+        server: SocketAddr,
+        first_round: TaskTrackerToken,
+    ) {
+        let mut published = self.lock().published();
+        let (mut first_round, mut pause) = (Some(first_round), FIRST_RETRY);
+        loop {
+            let zones = self.lock().unanswered(&within, server);
+            let answered = |apex, serial| {
+                let matters = self.lock().secondary_answered(server, &apex, serial);
+                if matters {
+                    self.follow();
+                }
+            };
+            let is_complete = asked::serials(server, zones, answered).await;
+            drop(first_round.take());
+            if !is_complete {
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(LAST_RETRY);
+            } else if published.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Renumbers unchanged zones at growing intervals. A secondary that cannot be queried may be
+    /// ahead of the clock, and would otherwise stay stale until a change after the clock passed it.
+    async fn catch_up(self: Arc<Self>) {
+        let (started, configured) = (self.lock().started(), now().instant);
+        let times = (0..CATCH_UPS).map(|round| started + Duration::from_mins(1 << round));
+        for time in times.filter(|time| *time > configured) {
+            tokio::time::sleep_until(time).await;
+            self.lock().catch_up();
+            self.follow();
+        }
     }
 
     /// Another member has a version of a zone.
@@ -142,17 +201,17 @@ impl Follower for Together {
     }
 }
 
-/// The time.
-#[expect(clippy::disallowed_methods, reason = "this is a shell")]
-fn now() -> Now {
-    let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);
-    // RFC 1982: serials are numbers modulo 2^32.
-    let seconds = since.map_or(0, |since| since.as_secs() & u64::from(u32::MAX));
-    Now {
-        instant: Instant::now(),
-        seconds: u32::try_from(seconds).unwrap_or_default(),
-    }
-}
+/// How long the first version waits for the serials of the secondaries.
+const FIRST_QUERY_WAIT: Duration = Duration::from_secs(1);
+
+/// The first pause before a secondary is queried again. It doubles up to [`LAST_RETRY`].
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+
+const LAST_RETRY: Duration = Duration::from_mins(1);
+
+/// How often serials catch up with the clock: a minute after the start, and then whenever the
+/// uptime has doubled. The last time is after 11 days.
+const CATCH_UPS: u32 = 15;
 
 /// How long after zones were replaced the last query is done with them.
 const RETIREMENT: Duration = Duration::from_secs(1);
