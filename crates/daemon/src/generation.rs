@@ -6,6 +6,7 @@ mod listeners;
 mod local;
 mod next;
 mod rrl;
+mod source_set;
 mod upstreams;
 
 use std::sync::Arc;
@@ -69,7 +70,7 @@ impl Generation {
         {
             Ok(()) => {
                 let all = async {
-                    for source in &next.lasting.sources {
+                    for source in next.lasting.sources.all() {
                         source.loaded().await;
                     }
                 };
@@ -102,12 +103,15 @@ impl Generation {
             wan,
         } = next;
         let before = std::mem::replace(&mut self.lasting, lasting);
-        for source in &self.lasting.sources {
+        for source in self.lasting.sources.all() {
             source.serve();
         }
-        let is_kept = |source: &Source| identities.iter().any(|identity| source.is(identity));
-        let (kept, ended): (Vec<_>, Vec<_>) = before.sources.into_iter().partition(is_kept);
-        self.lasting.sources.extend(kept);
+        let is_kept = |source: &Source| identities.contains(source.identity());
+        let sources = before.sources.into_vec().into_iter();
+        let (kept, ended): (Vec<_>, Vec<_>) = sources.partition(is_kept);
+        for source in kept {
+            self.lasting.sources.push(source);
+        }
         clusters::hand_over(before.clusters, &self.lasting.clusters, &parts.tasks);
         parts.clusters.replace(&self.lasting.clusters);
         parts.publishers.replace(publishers);
@@ -118,13 +122,11 @@ impl Generation {
         self.flush();
         self.stop = stop;
         begun.cancel();
-        let caches = self.lasting.caches.iter();
-        let caches = caches.map(|kept| Arc::clone(&kept.cache));
-        parts.caches.replace(caches.collect());
-        let sources = self.lasting.sources.iter().map(Source::shown);
+        parts.caches.replace(self.lasting.caches.all());
+        let sources = self.lasting.sources.all().iter().map(Source::shown);
         parts.at_work.replace(blocks, sources.collect());
         pools::hand_over(
-            &self.lasting.sources,
+            self.lasting.sources.all(),
             &self.lasting.clusters,
             &parts.sources,
             &self.stop,
@@ -158,7 +160,7 @@ impl Generation {
     /// Makes readiness wait for what is new in `next`, which is served from now
     /// on.
     pub(crate) fn count_for_readiness(&self, next: &Next, parts: &Parts) {
-        for source in &next.lasting.sources {
+        for source in next.lasting.sources.all() {
             source.count_for_readiness(&parts.sources);
         }
         parts.zones.count_for_readiness(&parts.sources.readiness);
@@ -169,7 +171,7 @@ impl Generation {
     /// Ends what was started for a generation that will not be.
     pub(crate) async fn discard(&self, next: Next, parts: &Parts) {
         next.stop.cancel();
-        for source in next.lasting.sources {
+        for source in next.lasting.sources.into_vec() {
             source.discard(&parts.sources).await;
         }
         clusters::discard(next.lasting.clusters, &self.lasting.clusters).await;

@@ -79,5 +79,5 @@ pub use sockets::SocketRoom;
 pub use stanza::Forward;
 pub use stanza::error::BuildError;
 pub use stanza::race::TOTAL_BUDGET;
-pub use stanza::upkeep::Unstarted;
+pub use stanza::upkeep::{Predecessors, Unstarted};
 pub use upstream::state::UpstreamState;

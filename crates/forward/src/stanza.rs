@@ -57,7 +57,7 @@ use crate::stanza::race::TOTAL_BUDGET;
 use crate::stanza::race::is_kept_back;
 use crate::stanza::race::is_repeat;
 use crate::stanza::refusals::Refusals;
-use crate::stanza::upkeep::Unstarted;
+use crate::stanza::upkeep::{Predecessors, Unstarted};
 use crate::stanza::upstreams::Upstreams;
 use crate::upstream::Upstream;
 use crate::upstream::health::Standing;
@@ -148,7 +148,7 @@ impl Forward {
     ) -> Result<Arc<Self>, BuildError> {
         let unstarted = Self::prepare(zones, config, context).await?;
         let forward = Arc::clone(&unstarted.forward);
-        Unstarted::start(vec![unstarted], &[]).await;
+        Unstarted::start(vec![unstarted], &Predecessors::default()).await;
         Ok(forward)
     }
 

@@ -39,6 +39,7 @@ pub(super) struct Build<'a> {
     routes: BTreeMap<ListenAddr, Vec<(Name, Arc<Block>)>>,
     /// The listeners that have a block with `prometheus`.
     exported: BTreeSet<ListenAddr>,
+    predecessors: Arc<portolan_forward::Predecessors>,
 }
 
 // === impl Build ===
@@ -47,6 +48,7 @@ impl<'a> Build<'a> {
     /// Nothing built yet.
     pub(super) fn new(before: &'a Lasting, next: &'a mut Next, parts: &'a mut Parts) -> Self {
         Self {
+            predecessors: upstreams::predecessors(parts),
             before,
             next,
             parts,
@@ -101,14 +103,15 @@ impl<'a> Build<'a> {
         let families = &self.parts.cluster_families;
         clusters::add(block, &before.clusters, clusters, families).await?;
         let local = Local::build(block, before, self.next, self.parts).await?;
-        let sources = before.sources.iter().chain(&self.next.lasting.sources);
-        let sources = local.running(sources);
+        let sources = local.running(&before.sources, &self.next.lasting.sources);
         let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
         let gateways = gateways.filter(|it| !it.config().publish_only).collect();
         let publishers = publish::planned(block, &sources);
         self.next.publishers.extend(publishers);
         let (caches, stop) = (&mut self.next.lasting.caches, &self.next.stop);
-        let resolver = upstreams::resolver(block, &before.caches, caches, self.parts, stop).await?;
+        let previous = Arc::clone(&self.predecessors);
+        let resolver =
+            upstreams::resolver(block, previous, &before.caches, caches, self.parts, stop).await?;
         let families = &self.parts.server_families;
         let around = Surroundings {
             zones: &self.parts.zones,

@@ -8,6 +8,7 @@ use portolan_server::{LocalLayer, LookupLog, Startup};
 use portolan_table::LayerId;
 
 use super::next::{Lasting, Next};
+use super::source_set::SourceSet;
 use crate::parts::Parts;
 use crate::place::Place;
 use crate::source::{Source, SourceConfig};
@@ -59,12 +60,9 @@ impl Local {
         })
     }
 
-    /// Its sources in their order, out of all that run.
-    pub(super) fn running<'s>(
-        &self,
-        all: impl Iterator<Item = &'s Source> + Clone,
-    ) -> Vec<&'s Source> {
-        let find = |layer: &LayerId| all.clone().find(|it| it.layer == *layer);
+    /// Returns the sources of the block in their order. Each of them is either kept or new.
+    pub(super) fn running<'s>(&self, kept: &'s SourceSet, new: &'s SourceSet) -> Vec<&'s Source> {
+        let find = |layer: &LayerId| kept.with_layer(*layer).or_else(|| new.with_layer(*layer));
         self.sources.iter().filter_map(find).collect()
     }
 }
@@ -78,14 +76,14 @@ async fn layer(
     parts: &mut Parts,
 ) -> anyhow::Result<LayerId> {
     let identity = config.identity();
-    let running = before.sources.iter().chain(&next.lasting.sources);
-    let layer = match running.clone().find(|source| source.is(&identity)) {
+    let running = [&before.sources, &next.lasting.sources];
+    let layer = match running.iter().find_map(|it| it.with_identity(&identity)) {
         Some(source) => {
             awaited.source(source);
             source.layer
         }
         None => {
-            let is_free = |layer| running.clone().all(|source| source.layer != layer);
+            let is_free = |layer| running.iter().all(|it| it.with_layer(layer).is_none());
             let layer = parts.layers.number(is_free);
             let clusters = &next.lasting.clusters;
             let source = Source::start(config, layer, clusters, &parts.sources).await?;
@@ -94,6 +92,6 @@ async fn layer(
             layer
         }
     };
-    next.identities.push(identity);
+    next.identities.insert(identity);
     Ok(layer)
 }

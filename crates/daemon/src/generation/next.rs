@@ -1,6 +1,6 @@
 //! What is built for a configuration, and not served yet.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,22 +12,23 @@ use portolan_telemetry::errors::ErrorReporter;
 use portolan_telemetry::readiness::Monitor;
 use tokio_util::sync::CancellationToken;
 
-use super::upstreams::KeptCache;
+use super::source_set::SourceSet;
+use super::upstreams::Caches;
 use crate::at_work::BlockAtWork;
 use crate::clusters::Running;
 use crate::place::Askers;
 use crate::publish::Planned;
-use crate::source::{Identity, Source};
+use crate::source::Identity;
 
 /// What a generation has that the next one may keep.
 #[derive(Default)]
 pub(super) struct Lasting {
     /// Its sources.
-    pub(super) sources: Vec<Source>,
+    pub(super) sources: SourceSet,
     /// Its members of clusters.
     pub(super) clusters: Vec<Running>,
     /// Its caches.
-    pub(super) caches: Vec<KeptCache>,
+    pub(super) caches: Caches,
 }
 
 /// A generation that is built and not served yet.
@@ -35,8 +36,8 @@ pub(crate) struct Next {
     /// What it has that may last. Of its sources, these are the new ones: the others are
     /// still with the generation before.
     pub(super) lasting: Lasting,
-    /// What each of its sources was made from, in no particular order.
-    pub(super) identities: Vec<Identity>,
+    /// What each of its sources was made from.
+    pub(super) identities: HashSet<Identity>,
     /// Ends what belongs to it alone.
     pub(super) stop: CancellationToken,
     /// Begins what has to wait until it is served.
@@ -79,7 +80,7 @@ impl Next {
     pub(super) fn new(stop: &CancellationToken) -> Self {
         Self {
             lasting: Lasting::default(),
-            identities: Vec::new(),
+            identities: HashSet::new(),
             stop: stop.child_token(),
             begun: CancellationToken::new(),
             plan: Plan::default(),

@@ -1,5 +1,6 @@
 //! The upstreams of a server block, and the cache before them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -13,12 +14,13 @@ use crate::parts::Parts;
 use crate::place::Place;
 use crate::translate;
 
-/// A cache, and what it was made from.
-pub(super) struct KeptCache {
-    /// What it was made from.
+/// The caches of a generation, by the zones of their server blocks.
+#[derive(Default)]
+pub(super) struct Caches(BTreeMap<Arc<[Name]>, Vec<KeptCache>>);
+
+struct KeptCache {
     key: CacheKey,
-    /// The cache.
-    pub(super) cache: Arc<forward::Cache>,
+    cache: Arc<forward::Cache>,
 }
 
 /// What a cache is made from.
@@ -34,12 +36,37 @@ struct CacheKey {
     forwards: Vec<config::Forward>,
 }
 
+impl Caches {
+    pub(super) fn all(&self) -> Vec<Arc<forward::Cache>> {
+        let kept = self.0.values().flatten();
+        kept.map(|it| Arc::clone(&it.cache)).collect()
+    }
+
+    fn get(&self, key: &CacheKey) -> Option<&Arc<forward::Cache>> {
+        let kept = self.0.get(&key.zones)?.iter().find(|it| it.key == *key)?;
+        Some(&kept.cache)
+    }
+
+    fn insert(&mut self, key: CacheKey, cache: Arc<forward::Cache>) {
+        let same_zones = self.0.entry(Arc::clone(&key.zones)).or_default();
+        same_zones.push(KeptCache { key, cache });
+    }
+}
+
+/// Returns the `forward` stanzas that are in service.
+pub(super) fn predecessors(parts: &Parts) -> Arc<forward::Predecessors> {
+    let layout = parts.at_work.load();
+    let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
+    Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
+}
+
 /// The cache and the upstreams of a block, until `stop`. The cache is one of `before` if it
 /// can be kept, and is added to `next`.
 pub(super) async fn resolver(
     block: &ServerBlock,
-    before: &[KeptCache],
-    next: &mut Vec<KeptCache>,
+    previous: Arc<forward::Predecessors>,
+    before: &Caches,
+    next: &mut Caches,
     parts: &Parts,
     stop: &CancellationToken,
 ) -> anyhow::Result<Option<forward::Resolver>> {
@@ -69,11 +96,6 @@ pub(super) async fn resolver(
             .spawn(async move { forward::Forward::prepare(zones, config, &surroundings).await });
         stanzas.push(building.await?.with_context(|| place.to_string())?);
     }
-    let previous: Vec<_> = {
-        let layout = parts.at_work.load();
-        let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
-        resolvers.flat_map(|it| it.stanzas()).cloned().collect()
-    };
     let starting = async move { forward::Unstarted::start(stanzas, &previous).await };
     let stanzas = parts.queries.spawn(starting).await?;
     let cache = block.cache.as_ref().map(|directive| {
@@ -85,10 +107,7 @@ pub(super) async fn resolver(
             forwards: forwards.map(|forward| forward.value.clone()).collect(),
         };
         let cache = cache(&key, block, before, &context);
-        next.push(KeptCache {
-            key,
-            cache: Arc::clone(&cache),
-        });
+        next.insert(key, Arc::clone(&cache));
         cache
     });
     Ok(Some(forward::Resolver::new(cache, stanzas, &context)))
@@ -99,12 +118,11 @@ pub(super) async fn resolver(
 fn cache(
     key: &CacheKey,
     block: &ServerBlock,
-    before: &[KeptCache],
+    before: &Caches,
     context: &forward::Context,
 ) -> Arc<forward::Cache> {
-    let kept = before.iter().find(|kept| kept.key == *key);
-    if let Some(kept) = kept.filter(|_| !key.directive.flush_on_reload) {
-        return Arc::clone(&kept.cache);
+    if let Some(kept) = before.get(key).filter(|_| !key.directive.flush_on_reload) {
+        return Arc::clone(kept);
     }
     let port = block.keys.first().map_or(0, |key| key.value.port);
     let zones: Vec<String> = key.directive.zones.iter().map(Name::to_string).collect();

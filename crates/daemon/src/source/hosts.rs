@@ -66,6 +66,7 @@ impl SourceConfig for HostsConfig {
 
     fn identity(&self) -> Identity {
         Identity::new((self.directive.value.clone(), self.all_names.clone()))
+            .hashed_by(&self.directive.zones)
     }
 
     fn local_layer(&self, layer: LayerId, network: &Network) -> LocalLayer {

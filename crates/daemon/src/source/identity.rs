@@ -2,11 +2,15 @@
 
 use std::any::Any;
 use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 /// What a source is made from, whatever the source is: the same again is the same source.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity(Arc<dyn Same>);
+pub(crate) struct Identity {
+    parts: Arc<dyn Same>,
+    hash: u64,
+}
 
 /// What can be compared with something of any type.
 trait Same: Any + Debug {
@@ -19,14 +23,33 @@ trait Same: Any + Debug {
 impl Identity {
     /// What a source is made from.
     pub(crate) fn new(parts: impl PartialEq + Debug + 'static) -> Self {
-        Self(Arc::new(parts))
+        Self {
+            parts: Arc::new(parts),
+            hash: 0,
+        }
+    }
+
+    /// Hashes the identity by one of its parts, so that it is found quickly among many.
+    pub(crate) fn hashed_by(self, part: &impl Hash) -> Self {
+        let mut hasher = DefaultHasher::new();
+        part.hash(&mut hasher);
+        let hash = hasher.finish();
+        Self { hash, ..self }
     }
 }
 
 impl PartialEq for Identity {
     fn eq(&self, other: &Self) -> bool {
-        let other: &dyn Any = &*other.0;
-        self.0.is(other)
+        let other: &dyn Any = &*other.parts;
+        self.parts.is(other)
+    }
+}
+
+impl Eq for Identity {}
+
+impl Hash for Identity {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.hash.hash(state);
     }
 }
 

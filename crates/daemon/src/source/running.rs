@@ -100,9 +100,9 @@ impl Source {
         self.started.tellers.kubernetes()
     }
 
-    /// Whether the source was made from that.
-    pub(crate) fn is(&self, identity: &Identity) -> bool {
-        self.identity == *identity
+    /// Returns the settings that the source was made from.
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.identity
     }
 
     /// What it loads from.

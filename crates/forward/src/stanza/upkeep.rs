@@ -31,6 +31,12 @@ pub struct Unstarted {
     pub(super) origins: Vec<Origin>,
 }
 
+/// The stanzas of a configuration, indexed for the reload that replaces them.
+#[derive(Debug, Default)]
+pub struct Predecessors {
+    by_scope: BTreeMap<Vec<Name>, Vec<Arc<Forward>>>,
+}
+
 struct Upkeep {
     forward: Weak<Forward>,
     origins: Vec<Origin>,
@@ -43,24 +49,18 @@ impl Unstarted {
     ///
     /// `previous` are the stanzas that a reload replaces. Their addresses stay in use for the host
     /// names and files that yield none at the moment.
-    pub async fn start(block: Vec<Self>, previous: &[Arc<Forward>]) -> Vec<Arc<Forward>> {
+    pub async fn start(block: Vec<Self>, previous: &Predecessors) -> Vec<Arc<Forward>> {
         let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
         let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
-        let scopes = stanzas.iter().map(|it| (&it.scope, Vec::new()));
-        let mut by_scope: BTreeMap<_, Vec<&Forward>> = scopes.collect();
-        for old in previous {
-            if let Some(same) = by_scope.get_mut(&old.scope) {
-                same.push(old);
-            }
-        }
         let mut look_ups = Vec::new();
         for Self {
             forward,
             mut origins,
         } in block
         {
-            let predecessors = by_scope.get(&forward.scope).map_or(&[][..], Vec::as_slice);
-            inherit(&forward, &mut origins, predecessors);
+            if let Some(predecessors) = previous.by_scope.get(&forward.scope) {
+                inherit(&forward, &mut origins, predecessors);
+            }
             let is_waiting = origins.iter().any(Origin::awaits_look_up);
             let upkeep = Upkeep {
                 forward: Arc::downgrade(&forward),
@@ -82,13 +82,24 @@ impl Unstarted {
                 .tracker
                 .spawn(token.run_until_cancelled_owned(Box::pin(tasks)));
         }
-        let patience = if previous.is_empty() {
+        let patience = if previous.by_scope.is_empty() {
             START_PATIENCE
         } else {
             RELOAD_PATIENCE
         };
         drop(timeout(patience, join_all(look_ups)).await);
         stanzas
+    }
+}
+
+impl FromIterator<Arc<Forward>> for Predecessors {
+    fn from_iter<I: IntoIterator<Item = Arc<Forward>>>(stanzas: I) -> Self {
+        let mut by_scope = BTreeMap::<_, Vec<_>>::new();
+        for stanza in stanzas {
+            let scope = stanza.scope.clone();
+            by_scope.entry(scope).or_default().push(stanza);
+        }
+        Self { by_scope }
     }
 }
 
@@ -151,7 +162,7 @@ impl Upkeep {
 }
 
 /// Takes over what the stanzas before a reload have learned.
-fn inherit(forward: &Forward, origins: &mut [Origin], previous: &[&Forward]) {
+fn inherit(forward: &Forward, origins: &mut [Origin], previous: &[Arc<Forward>]) {
     for old in previous {
         for origin in &mut *origins {
             origin.inherit(&old.origins.load());

@@ -1,6 +1,7 @@
 //! The `file` and `auto` directives: their zone files, read and followed.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use anyhow::Context as _;
 use portolan_config as config;
@@ -20,12 +21,19 @@ use crate::translate;
 /// The zone files that are followed. A reload keeps those of a directive that did not
 /// change, with what they served last.
 pub(super) struct ZoneFiles {
-    /// Those that some block has, and perhaps some that none has any more.
-    running: Mutex<Vec<Weak<Running>>>,
+    running: Mutex<Index>,
     /// The tasks that follow them.
     tasks: TaskTracker,
     /// Ends them all.
     stop: CancellationToken,
+}
+
+/// The directives whose files are followed, by their zones.
+#[derive(Default)]
+struct Index {
+    by_zones: BTreeMap<Vec<Name>, Vec<Weak<Running>>>,
+    /// The number of insertions after which the entries of ended directives are removed.
+    until_cleanup: usize,
 }
 
 /// The zone files of one directive.
@@ -84,12 +92,7 @@ impl ZoneFiles {
 
     /// The files of a directive: those that are followed already, or new ones.
     async fn follow(&self, directive: Directive) -> anyhow::Result<Arc<Running>> {
-        let known = {
-            let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-            running.retain(|running| running.strong_count() > 0);
-            let mut running = running.iter().filter_map(Weak::upgrade);
-            running.find(|running| running.directive == directive)
-        };
+        let known = self.index().get(&directive);
         if let Some(known) = known {
             return Ok(known);
         }
@@ -100,15 +103,49 @@ impl ZoneFiles {
             directive,
             _stop: stop.drop_guard(),
         });
-        let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        all.push(Arc::downgrade(&running));
+        self.index().insert(&running);
         Ok(running)
+    }
+
+    fn index(&self) -> MutexGuard<'_, Index> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+// === impl Index ===
+
+impl Index {
+    fn get(&self, directive: &Directive) -> Option<Arc<Running>> {
+        let same_zones = self.by_zones.get(directive.zones())?.iter();
+        let mut running = same_zones.filter_map(Weak::upgrade);
+        running.find(|it| it.directive == *directive)
+    }
+
+    fn insert(&mut self, running: &Arc<Running>) {
+        if self.until_cleanup == 0 {
+            self.by_zones.retain(|_, entries| {
+                entries.retain(|it| it.strong_count() > 0);
+                !entries.is_empty()
+            });
+            self.until_cleanup = self.by_zones.len() + 1;
+        }
+        self.until_cleanup -= 1;
+        let zones = running.directive.zones().to_vec();
+        let same_zones = self.by_zones.entry(zones).or_default();
+        same_zones.push(Arc::downgrade(running));
     }
 }
 
 // === impl Directive ===
 
 impl Directive {
+    fn zones(&self) -> &[Name] {
+        match self {
+            Self::File(file) => &file.zones,
+            Self::Auto(auto) => &auto.zones,
+        }
+    }
+
     /// Its files.
     fn files(&self) -> Config {
         match self {
