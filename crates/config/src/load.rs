@@ -29,6 +29,7 @@ use crate::review::external_dns_docker;
 use crate::review::listener;
 use crate::review::pool;
 use crate::review::publish;
+use crate::review::sources;
 use crate::review::tls;
 use crate::review::transfer;
 use crate::review::tsig;
@@ -142,12 +143,11 @@ fn finish(
     habits::read(&mut raw, &mut sink);
     budget::count_written_zones(&raw, &mut sink);
     let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
-    let mut blocks: Vec<_> = raw
-        .iter()
-        .map_while(|block| {
-            (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink))
-        })
-        .collect();
+    let mut blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
+        let build =
+            |block| (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink));
+        raw.iter().map_while(build).collect()
+    });
     publish::add_from_environment(&mut blocks, &env, &mut sink);
     overlap::check(&blocks, &mut sink);
     stage::find_shadowed(&mut blocks);
@@ -155,6 +155,7 @@ fn finish(
     pool::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);
     publish::check_together(&blocks, &mut sink);
+    sources::check_count(&blocks, &mut sink);
     tls::check(&blocks, &mut sink);
     listener::check(&blocks, &mut sink);
     let version = read_version(&env, &start, &mut sink);

@@ -10,6 +10,7 @@ pub(crate) mod k8s_gateway;
 pub(crate) mod listener;
 pub(crate) mod pool;
 pub(crate) mod publish;
+pub(crate) mod sources;
 pub(crate) mod tls;
 pub(crate) mod transfer;
 pub(crate) mod tsig;

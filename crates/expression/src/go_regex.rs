@@ -8,20 +8,22 @@ use std::str::Chars;
 
 use regex::{Regex, escape};
 
+use crate::regex_budget::compile;
+
 /// Compiles a regular expression in the syntax of the `regex` crate or of Go.
 ///
 /// # Errors
 ///
-/// Returns the reason, in one line, if it is valid in neither.
+/// Returns the reason, in one line, if it is valid in neither or is too large.
 pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
     let has_class = |after: &str| after.starts_with(['w', 'W', 'd', 'D', 's', 'S', 'b', 'B']);
     if pattern.split('\\').skip(1).any(has_class)
-        && let Ok(regex) = Regex::new(&translate(pattern))
+        && let Ok(regex) = compile(&translate(pattern))
     {
         return Ok(regex);
     }
-    Regex::new(pattern).or_else(|error| {
-        Regex::new(&translate(pattern)).map_err(|_| {
+    compile(pattern).or_else(|error| {
+        compile(&translate(pattern)).map_err(|_| {
             // The reason is in the last line, below a drawing of the place.
             let text = error.to_string();
             let reason = text.lines().last().unwrap_or_default();

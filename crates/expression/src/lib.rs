@@ -22,6 +22,7 @@ mod go_regex;
 mod parser;
 mod range;
 mod record_type;
+mod regex_budget;
 mod word;
 
 use condition::Condition;
@@ -30,6 +31,7 @@ pub use fact::Facts;
 pub use go_regex::compile_regex;
 pub use range::parse_range;
 pub use record_type::record_type;
+pub use regex_budget::with_regex_budget;
 
 /// A condition on queries.
 #[derive(Clone, Debug)]

@@ -8,6 +8,9 @@ use crate::directive::docker_cluster::cluster::Cluster;
 use crate::position::Position;
 use crate::scope::Scope;
 
+/// The number of seeds that a member uses.
+const MAX_SEEDS: usize = 64;
+
 /// Checks one cluster.
 pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluster) {
     if !cluster.enabled {
@@ -19,6 +22,14 @@ pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluste
             cluster.port
         );
         scope.error_in(position, message);
+    }
+    if cluster.seeds.len() > MAX_SEEDS {
+        let message = format!(
+            "only the first {MAX_SEEDS} of {} cluster seeds are used: remove some, because one \
+             reachable seed is enough to join",
+            cluster.seeds.len()
+        );
+        scope.sink.warn(position, message);
     }
     let advertised = cluster.advertise.iter().map(|advertise| advertise.address);
     let exposed = advertised

@@ -1,0 +1,60 @@
+//! A limit on the memory of all regular expressions of a configuration.
+//!
+//! A pattern of a few bytes can compile to megabytes, so a limit for each pattern is not enough.
+
+use std::cell::Cell;
+
+use regex::{Error, Regex, RegexBuilder};
+
+const MAX_TOTAL: usize = 256 << 20;
+
+/// The `regex` crate does not report the size of a compiled expression. An expression therefore
+/// counts as the first of these limits under which it compiles.
+const SIZES: [usize; 7] = [
+    4 << 10,
+    16 << 10,
+    64 << 10,
+    256 << 10,
+    1 << 20,
+    4 << 20,
+    10 << 20,
+];
+
+thread_local! {
+    static REMAINING: Cell<Option<usize>> = const { Cell::new(None) };
+}
+
+/// Runs `read`, and limits the total size of the regular expressions that it compiles with
+/// [`compile_regex`](crate::compile_regex) or as part of an [`Expression`](crate::Expression).
+pub fn with_regex_budget<T>(read: impl FnOnce() -> T) -> T {
+    let outer = REMAINING.replace(Some(MAX_TOTAL));
+    let result = read();
+    REMAINING.set(outer);
+    result
+}
+
+/// Compiles a pattern, and charges it to the budget if there is one.
+pub(crate) fn compile(pattern: &str) -> Result<Regex, Error> {
+    let Some(remaining) = REMAINING.get() else {
+        return Regex::new(pattern);
+    };
+    let mut too_big = 0;
+    for size in SIZES {
+        if size > remaining {
+            return Err(Error::Syntax(format!(
+                "the regular expressions of the configuration compile to more than {} MiB; use \
+                 fewer of them, or smaller repetition counts",
+                MAX_TOTAL >> 20
+            )));
+        }
+        match RegexBuilder::new(pattern).size_limit(size).build() {
+            Err(Error::CompiledTooBig(limit)) => too_big = limit,
+            Err(error) => return Err(error),
+            Ok(regex) => {
+                REMAINING.set(Some(remaining - size));
+                return Ok(regex);
+            }
+        }
+    }
+    Err(Error::CompiledTooBig(too_big))
+}
