@@ -179,11 +179,15 @@ impl Follower {
 
     /// Follows a further path, unless there are too many.
     pub(crate) fn add(&mut self, path: &str) {
-        let target = Arc::make_mut(&mut self.target);
-        if target.paths.len() < MAX_PATHS && !target.paths.iter().any(|known| known == path) {
-            target.paths.push(path.to_owned());
-            self.files.add(path);
+        if self.target.paths.iter().any(|known| known == path) {
+            return;
         }
+        if self.target.paths.len() >= MAX_PATHS {
+            let problem = problems::too_many_includes(&self.target, path, MAX_PATHS);
+            return self.reporter.raise(problem);
+        }
+        Arc::make_mut(&mut self.target).paths.push(path.to_owned());
+        self.files.add(path);
     }
 
     /// Returns what is followed.

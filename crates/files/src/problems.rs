@@ -30,6 +30,7 @@ pub(crate) const BAD_TRAEFIK_ROUTERS: Kind = Kind::notice("bad_traefik_routers")
 pub(crate) const BAD_ENV_LINES: Kind = Kind::notice("bad_env_lines");
 pub(crate) const BAD_ZONE_RECORDS: Kind = Kind::notice("bad_zone_records");
 pub(crate) const DUPLICATE_ZONE_FILE: Kind = Kind::notice("duplicate_zone_file");
+pub(crate) const TOO_MANY_INCLUDES: Kind = Kind::warning("too_many_includes");
 pub(crate) const NO_FILES: Kind = Kind::info("no_files");
 pub(crate) const FILE_WATCH_FAILS: Kind = Kind::info("file_watch_fails");
 pub(crate) const DOUBTFUL_FILE: Kind = Kind::info("doubtful_file");
@@ -65,6 +66,18 @@ pub(crate) fn report_paths(
             }
         });
     }
+}
+
+/// Returns the problem that `path` is read, but its changes are not noticed.
+pub(crate) fn too_many_includes(target: &Target, path: &str, limit: usize) -> Problem {
+    let paths = subject(target);
+    let title = format!("The zones of {paths} include more than {limit} files.");
+    Problem::new(TOO_MANY_INCLUDES, paths, title)
+        .with_detail(format!(
+            "Changes to further ones, such as {path}, are not noticed."
+        ))
+        .with_remedy("Merge some of the included files, and restart the server.")
+        .with_plugin(target.plugin)
 }
 
 /// Writes the log line of a problem that a fault has caused.

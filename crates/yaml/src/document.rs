@@ -34,7 +34,7 @@ pub type NodeId = usize;
 
 /// A document costs too much to look through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many nodes or references")]
+#[error("more than {MAX_NODES} nodes, or too many references")]
 pub struct TooComplex;
 
 // === impl Document ===

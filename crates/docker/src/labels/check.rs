@@ -24,11 +24,11 @@ const MAX_TEXT: usize = 2_048;
 
 /// Reads the label of a container whose first name is `name`.
 pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> {
+    if text.len() > MAX_TEXT {
+        return Err("the label is longer than 2 KiB");
+    }
     let mut options = unquoted(text).split_whitespace();
-    let first = options
-        .next()
-        .filter(|_| text.len() <= MAX_TEXT)
-        .and_then(|it| it.split_once(':'));
+    let first = options.next().and_then(|it| it.split_once(':'));
     let (kind, port) = first.ok_or("write a check such as tcp:5432 or http:8080/healthz")?;
     let (mut words, mut timing, mut timeout) = (vec![kind, port], Timing::default(), None);
     let time = |text, least, most| {
