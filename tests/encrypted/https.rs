@@ -93,6 +93,7 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
         ("-X PUT", 405),
         (&format!("--http1.1 {POST}"), 413),
         ("-d text", 415),
+        (&format!("--http2 -H X:{}", "x".repeat(17_000)), 431),
         (&get("dropped.example.org")?, 500),
     ] {
         has(&curl(&home, arguments)?, &format!(" {status} "))?;

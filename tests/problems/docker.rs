@@ -295,6 +295,24 @@ fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
 }
 
 #[test]
+fn checks_beyond_the_limits_are_reported() -> anyhow::Result<()> {
+    let engine = Engine::start()?;
+    let run = |name: &str, check: &str| {
+        let target = ("portolan.target", "127.0.0.1");
+        engine.run_with(name, &[(LABEL, APP), target, ("portolan.check", check)]);
+    };
+    let service = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let check = format!("tcp:{}", service.local_addr()?.port());
+    run("long", &format!("{check}{}", " rise=1".repeat(300)));
+    for number in 0..=1_024 {
+        run(&format!("web{number}"), &check);
+    }
+    let site = engine.serve("", &[])?;
+    await_raised(&site, "bad_labels", "longer than 2 KiB")?;
+    await_raised(&site, "check_skipped", "from other containers").map(drop)
+}
+
+#[test]
 fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
     let Some(host) = isolated_host()? else {
         return Ok(());

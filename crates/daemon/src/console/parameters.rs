@@ -289,6 +289,7 @@ mod tests {
             detail("limit=0"),
             "limit: \"0\" is no number from 1 to 1000"
         );
+        assert!(detail("limit=1001").ends_with("from 1 to 1000"));
         assert_eq!(
             detail("state=x"),
             "state: \"x\" is neither served nor hidden"

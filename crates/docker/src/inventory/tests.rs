@@ -43,6 +43,17 @@ fn a_start_event_with_labels_is_served_at_once() {
 }
 
 #[test]
+fn a_container_beyond_the_limit_is_left_out_and_reported() {
+    let mut world = World::new(|_| {});
+    for number in 0..=MAX_CONTAINERS {
+        world.event(started(&format!("c{number}"), "web.example"));
+    }
+    assert_eq!(world.inventory.container_count(), MAX_CONTAINERS);
+    let faults = world.inventory.faults();
+    assert!(faults.iter().any(|it| matches!(it, Fault::TooMany { .. })));
+}
+
+#[test]
 fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
     let mut world =
         World::new(|config| config.host_ips = tokio::sync::watch::channel(Vec::new()).1);

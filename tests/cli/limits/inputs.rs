@@ -1,0 +1,47 @@
+//! Builders of inputs that exceed a limit.
+
+/// Names and contents of files. The configuration is `Corefile`.
+pub(super) type Files = Vec<(String, String)>;
+
+/// A row of the manual, the words of the message that name its limit, and an input beyond it.
+pub(super) type Case = (&'static str, &'static str, fn() -> Files);
+
+/// Repeats a text with the numbers from 1 to `count` in place of `@`.
+pub(super) fn numbered(count: usize, text: &str) -> String {
+    let copy = |number: usize| text.replace('@', &number.to_string());
+    (1..=count).map(copy).collect()
+}
+
+pub(super) fn block(lines: &str) -> Files {
+    vec![("Corefile".to_owned(), format!("example {{\n{lines}\n}}\n"))]
+}
+
+pub(super) fn with_file(lines: &str, data: String) -> Files {
+    let mut files = block(lines);
+    files.push(("data".to_owned(), data));
+    files
+}
+
+pub(super) fn snippet(text: &str, imports: usize) -> Files {
+    let imports = "import s\n".repeat(imports);
+    vec![(
+        "Corefile".to_owned(),
+        format!("(s) {{\n{text}\n}}\n. {{\n{imports}}}\n"),
+    )]
+}
+
+pub(super) fn view(condition: &str) -> Files {
+    block(&format!("view v {{\nexpr {condition}\n}}"))
+}
+
+pub(super) fn pool(targets: usize) -> String {
+    let targets = numbered(targets, "192.0.2.@ ");
+    format!("pool p@.example {{\ntarget {targets}\n}}\n")
+}
+
+pub(super) fn zone(lines: &str) -> Files {
+    let data = format!("@ 60 SOA ns admin 1 60 60 60 60\n{lines}\n");
+    let mut files = with_file("file data", data);
+    files.push(("empty".to_owned(), String::new()));
+    files
+}
