@@ -8,6 +8,8 @@ mod values;
 
 use std::time::Duration;
 
+use portolan_proto::Rtype;
+
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
 use crate::form::Form;
@@ -54,6 +56,7 @@ pub(crate) const FORM: Form = Form::new("publish rfc2136|cloudflare|gandi|webhoo
         Property::word("match PATTERN"),
         Property::word("exclude_match PATTERN"),
         Property::words("types A|AAAA|CNAME|PTR..."),
+        Property::words("exclude_types TYPE..."),
         Property::words("networks NETWORK|public|any..."),
         Property::words("exclude_networks NETWORK|public..."),
         Property::words("target ADDRESS...|NAME"),
@@ -96,6 +99,8 @@ struct Pending {
     has_owner: bool,
     /// The same of `zone`.
     has_zone: bool,
+    /// `exclude_types`
+    excluded_types: Vec<Rtype>,
 }
 
 // === impl Publish ===
@@ -183,6 +188,14 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
                 "write 'txt_prefix' or 'txt_suffix', not both",
             );
         }
+        publish
+            .types
+            .retain(|it| !pending.excluded_types.contains(it));
+        if publish.types.is_empty() {
+            let message = "'exclude_types' leaves no type to publish: remove a type from it, or \
+                           add one to 'types'";
+            scope.error_at(&directive.name, message);
+        }
         publish.zones.sort();
         publish.zones.dedup();
         if let Some(variable) = provider.variable() {
@@ -247,6 +260,7 @@ fn read_property(
         "match" => publish.pattern = Some(read_pattern(words)?),
         "exclude_match" => publish.excluded_pattern = Some(read_pattern(words)?),
         "types" => publish.types = read_all(words, values::rtype)?,
+        "exclude_types" => pending.excluded_types.extend(read_all(words, any_type)?),
         "networks" => publish.networks.extend(read_all(words, values::network)?),
         "exclude_networks" => {
             let networks = read_all(words, values::network)?;
@@ -310,6 +324,11 @@ fn read_all<T>(
     let parsed =
         tokens.map(|token| parse(&token.text).map_err(|error| words.error_at(token, error)));
     parsed.collect()
+}
+
+fn any_type(text: &str) -> Result<Rtype, String> {
+    let parsed = text.to_ascii_uppercase().parse();
+    parsed.map_err(|_| format!("invalid record type: {text} (such as AAAA or CNAME)"))
 }
 
 /// Reads a regular expression.

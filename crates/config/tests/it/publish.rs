@@ -46,6 +46,34 @@ fn file(text: &str) -> (tempfile::TempDir, String) {
 }
 
 #[test]
+fn excluded_types_are_removed_in_any_order_and_must_leave_one() {
+    let good = "owner home\nzone example.org\n";
+    for lines in [
+        "exclude_types aaaa MX\ntypes A AAAA",
+        "exclude_types AAAA CNAME",
+    ] {
+        let loaded = load_with(&with(&format!("{good}{lines}")), &[]).unwrap();
+        assert_eq!(publishers(&loaded)[0].types, [portolan_proto::Rtype::A]);
+    }
+    let none = with(&format!("{good}types A\nexclude_types A"));
+    assert_refused(&none, &["Corefile:3:2", "leaves no type"]);
+    let unknown = with(&format!("{good}exclude_types AAA"));
+    assert_refused(&unknown, &["Corefile:6:15", "invalid record type"]);
+}
+
+#[test]
+fn the_variable_of_a_key_may_name_a_file() {
+    let (_directory, path) = file(&format!(
+        "key \"k\" {{ algorithm hmac-sha256; secret \"{SECRET}\"; }};"
+    ));
+    let variable = format!("file:{path}");
+    let environment = [("PORTOLAN_RFC2136_SECRET", &*variable)];
+    let loaded = load_with(&with("owner home\nzone example.org"), &environment).unwrap();
+    let key = publishers(&loaded)[0].key.as_ref().unwrap();
+    assert_eq!(key.file, Some(path.into()));
+}
+
+#[test]
 fn properties_are_read() {
     let lines = "owner home\nzone example.org example.net\nkey k hmac-sha512\nname inside\n\
                  domain a.example.org .b.example.org\nmax_delete 10\nbackoff 1s 1m\nlinger 0s\n\

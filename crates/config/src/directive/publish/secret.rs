@@ -136,8 +136,12 @@ pub(super) fn key(
     let plugin = scope.plugin.name();
     let error =
         |token: &Token, message: String| ConfigError::plugin(plugin, &token.position, message);
-    if let Some(token) = &file {
-        let path = scope.path(&token.text);
+    let variable = variable_of(publisher);
+    let text = scope.variable(&variable);
+    let in_variable = text.as_ref().and_then(|text| text.strip_prefix("file:"));
+    let file = file.as_ref().map(|token| (token, token.text.as_str()));
+    if let Some((token, file)) = file.or(in_variable.map(|file| (&directive.name, file))) {
+        let path = scope.path(file);
         let key = of_file(&path, named.map(|(_, named)| named));
         let key = key.map_err(|message| error(token, message))?;
         warn_of_readers(scope, token, &path);
@@ -152,13 +156,12 @@ pub(super) fn key(
         scope.sink.warn(&directive.name.position, message);
         return Ok(None);
     };
-    let variable = variable_of(publisher);
     let missing = || {
         let message =
             format!("the key has no secret: write 'key_file FILE', or set the variable {variable}");
         error(&token, message)
     };
-    let text = scope.variable(&variable).ok_or_else(missing)?;
+    let text = text.ok_or_else(missing)?;
     let secret = tsig::decode(text.trim()).ok_or_else(|| {
         error(
             &token,
