@@ -8,6 +8,7 @@ mod import;
 mod ingresses;
 mod kubectl;
 mod outage;
+mod provider_specific;
 mod publish;
 mod real;
 mod routes;

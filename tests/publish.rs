@@ -3,7 +3,9 @@
 
 mod all;
 mod beside;
+mod cloudflare;
 mod command;
+mod dry_run;
 mod environment;
 mod explain;
 mod faults;
@@ -15,5 +17,7 @@ pub(crate) mod peer;
 mod records;
 pub(crate) mod site;
 mod soak;
+mod takeover;
 mod tls;
 mod web;
+mod webhooks;

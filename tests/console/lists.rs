@@ -71,7 +71,7 @@ fn answers_are_what_the_description_says() -> anyhow::Result<()> {
             "/explain" => "?name=first.example.org",
             "/flush" => "?name=www.example.net",
             // It takes a publisher: see `publish::explain`.
-            "/publish/confirm" => continue,
+            "/publish/confirm" | "/publish/take-over" => continue,
             // A stream has no end.
             "/events" => continue,
             _ => "",

@@ -38,7 +38,7 @@ fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyho
     let Publisher { site, engine } = &Publisher::with(&directive, [good])?;
     mock.await_values("webhook", "good", &format!("A {ADDRESS}"))?;
     for (name, target, remedy) in [
-        ("hand.example.org", ADDRESS, "Delete the existing record"),
+        ("hand.example.org", ADDRESS, "--take-over hand.example.org"),
         ("app.example.net", ADDRESS, "add its zone"),
         ("example.org", "www.example.net", "instead of an alias"),
         ("refused.example.org", ADDRESS, "cause at the provider"),
@@ -55,6 +55,26 @@ fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyho
         await_cleared(site, "name_not_published")?;
     }
     Ok(())
+}
+
+#[test]
+fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -> anyhow::Result<()>
+{
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let account = "webhook-opnsense";
+    let app = container("a", "app.example.org", ADDRESS);
+    let Publisher { site, engine } = &Publisher::with(&mock.directive(account, ""), [app])?;
+    await_raised(site, "publish_ownership_dropped", "'ownership none'")?;
+    engine
+        .control()
+        .run(container("b", "app.example.org", "198.51.100.8"));
+    engine.control().destroy("a");
+    mock.await_values(account, "app", "A 198.51.100.8")?;
+    site.rewrite(&block(engine, &mock.directive(account, "ownership none")))?;
+    site.process.signal(Signal::SIGUSR1)?;
+    await_cleared(site, "publish_ownership_dropped")
 }
 
 #[test]

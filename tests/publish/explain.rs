@@ -35,7 +35,9 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
         (
             "hand.example.org",
             "manual",
-            "rfc2136 does not publish it: somebody has made its record of type A by hand",
+            "rfc2136 does not publish it: its record of type A was not created by this \
+             publisher. -> Stop any other program that updates the record, then run portolan \
+             publish --take-over hand.example.org",
         ),
         (
             "app.example.net",
@@ -72,6 +74,13 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
         "/explain",
         &told(site, "explain?name=app.example.org")?,
     )?;
+    let take_over = |fields| {
+        let path = "/api/v1/publish/take-over?name=hand.example.org";
+        http::request(port, "POST", path, fields)
+    };
+    ensure!(take_over(&["Via: proxy"])?.status == 403);
+    let taken = serde_json::from_slice(&take_over(&[])?.body)?;
+    api.check("post", "/publish/take-over", &taken)?;
     let confirm =
         |fields| http::request(port, "POST", "/api/v1/publish/confirm?name=rfc2136", fields);
     ensure!(confirm(&["Via: proxy"])?.status == 403);

@@ -3,7 +3,8 @@
     providers.py ADDRESS
 
 The first segment of a path is an account, named after its provider: /gandi, /gandi-2. Each has
-a zone of its own. GET /ACCOUNT/control?WORD+WORD... is for tests; see Account.control.
+a zone of its own. A webhook's account may name a router too: /webhook-unifi, /webhook-unifi-2.
+GET /ACCOUNT/control?WORD+WORD... is for tests; see Account.control.
 """
 
 import json
@@ -34,7 +35,7 @@ class Account:
 
     def __init__(self):
         self.records, self.requests, self.damage = [], [], []
-        self.options, self.guarded = {}, {}
+        self.options, self.guarded, self.watched = {}, {}, []
         self.random = random.Random(1)
         self.is_lying = False
 
@@ -43,6 +44,13 @@ class Account:
         match verb, words:
             case "add", (name, kind, value):
                 self.add(name, kind, value, 300)
+            case "edit", (name, field, *value):
+                for it in self.find(name):
+                    it[field] = json.loads(" ".join(value))
+            case "field", (name, field):
+                return [json.dumps(it.get(field), sort_keys=True) for it in self.find(name)]
+            case "watch", names:
+                self.watched = [name for name in names if self.find(name)]
             case "set", (option, *value):
                 self.options[option] = " ".join(value)
             case "guard", names:
@@ -66,13 +74,17 @@ class Account:
         for other in self.find(name):
             if (other["type"], other["content"]) == (kind, value):
                 raise Refusal(409, 81058, "the record exists")
-            if "CNAME" in (kind, other["type"]) and name != ZONE:
+            if "CNAME" in (kind, other["type"]) and not self.fit(name, kind, other["type"]):
                 raise Refusal(409, 81053, "an alias cannot stand beside other records")
         if len(self.records) >= int(self.options.get("quota", 1 << 20)):
             raise Refusal(400, 81045, "the quota of records is used up")
         record = dict(id=uuid.uuid4().hex, name=name, type=kind, content=value, ttl=ttl)
         self.records.append(record | dict(proxied=False, comment=None) | more)
         return self.records[-1]
+
+    def fit(self, name, *kinds):
+        """Whether two types can share a name although one is an alias."""
+        return name == ZONE
 
     def remove(self, records):
         self.records = [it for it in self.records if it not in records]
@@ -130,10 +142,14 @@ class Account:
         if self.is_lying:
             self.records = before
         self.damage += [name for name, was in self.guarded.items() if self.find(name) != was]
+        self.damage += [name for name in self.watched if not self.find(name)]
         return fault if fault == "lose" and method != "GET" else answer
 
 
 class Cloudflare(Account):
+    def fit(self, name, *kinds):
+        return name == ZONE or "TXT" in kinds
+
     def error(self, status, code, message):
         errors = [dict(code=code, message=message)]
         return 400 if status == 409 else status, dict(success=False, errors=errors, result=None)
@@ -145,7 +161,11 @@ class Cloudflare(Account):
                 zone = dict(id=ZONE_ID, name=ZONE, status="active")
                 names = self.options.get("pending", "").split()
                 zones = [dict(id="f" * 32, name=it, status="pending") for it in names] + [zone]
+                names = self.options.get("closed", "").split()
+                zones += [dict(id="c" * 32, name=it, status="active") for it in names]
                 result = [it for it in zones if query.get("name") in (None, it["name"])]
+            case _, ["zones", other, *_] if other == "c" * 32:
+                raise Refusal(403, 10000, "not allowed")
             case _, ["zones", other, *_] if other != ZONE_ID:
                 raise Refusal(404, 7003, "no such object")
             case "GET", ["zones", _, "dns_records"]:
@@ -155,7 +175,7 @@ class Cloudflare(Account):
             case "POST", ["zones", _, "dns_records", "batch"]:
                 if sum(map(len, body.values())) > 200:
                     raise Refusal(400, 1004, "too many operations")
-                order = dict(deletes=self.delete, puts=self.put, posts=self.post)
+                order = dict(deletes=self.delete, patches=self.patch, puts=self.put, posts=self.post)
                 result = {key: list(map(do, body.get(key, []))) for key, do in order.items()}
             case "PUT", ["zones", _, "dns_records", record]:
                 result = self.put(body | dict(id=record))
@@ -170,7 +190,7 @@ class Cloudflare(Account):
         return 200, dict(success=True, errors=[], messages=[], result=result, **more), {}
 
     def whole(self, record):
-        return record | dict(created_on=DATE, modified_on=DATE, meta={}, proxiable=True, tags=[])
+        return dict(created_on=DATE, modified_on=DATE, meta={}, proxiable=True, tags=[]) | record
 
     def post(self, it, **more):
         proxied, ttl = it.get("proxied", False), it.get("ttl", 1)
@@ -181,8 +201,12 @@ class Cloudflare(Account):
         if len(it.get("comment") or "") > 100:
             raise Refusal(400, 1004, "the comment is too long")
         more |= dict(proxied=proxied, comment=it.get("comment") or None)
+        more |= {key: it[key] for key in ("tags", "settings") if key in it}
         value = it["content"].rstrip(".")
         return self.whole(self.add(it["name"], it["type"], value, 1 if proxied else ttl, **more))
+
+    def patch(self, it):
+        return self.post(self.delete(it) | it, id=it["id"])
 
     def put(self, it):
         self.delete(it)
@@ -241,50 +265,144 @@ class Gandi(Account):
 
 
 class Webhook(Account):
-    """With the option `simple` it has no TTLs, no wildcards, and one value for a name.
+    """What the published webhooks have in common.
 
-    With `duplicates` it refuses a record that exists: `early`, before it makes any, or `late`.
+    They delete first, then create one value after the other, and stop at the first error. Every
+    error is a 500 without a body, and endpoints are not adjusted. The options are:
+
+    simple      it adjusts to no TTLs, no wildcards, and one value for a name
+    refuse      the router creates no record with one of these names
+    outage      the router fails at `all` calls, at `writes`, or at `creations`
+    late        the router makes a write, and the webhook fails afterwards
+    duplicates  it answers 400 to a record that exists: `early`, before it makes any, or `late`
     """
 
     def error(self, status, _, message):
-        return status, message
+        is_refusal = status in (400, 409) and "duplicates" not in self.options
+        return (500, "") if is_refusal or status == 500 else (status, message)
 
     def authorize(self, method, headers):
         if headers.get("Accept" if method == "GET" else "Content-Type") != WEBHOOK:
             raise Refusal(406, 0, "another media type")
 
     def route(self, method, path, query, body):
-        keys = "dnsName", "recordType", "recordTTL", "targets"
-        listed = [dict(zip(keys, it), labels={"id": it[0]}) for it in self.rrsets()]
         match method, path:
             case "GET", [""]:
                 answer = dict(include=[ZONE])
             case "GET", ["records"]:
+                self.check_outage("all")
+                listed = self.endpoints()
                 answer = (self.page(listed, {})[0] if self.is_lying else listed) or None
             case "POST", ["adjustendpoints"] if "simple" in self.options:
                 if any(it["dnsName"].startswith("refused.") for it in body):
                     raise Refusal(400, 0, "this name is not allowed")
                 plain = [it for it in body if not it["dnsName"].startswith("*")]
                 answer = [it | dict(targets=it["targets"][:1], recordTTL=0) for it in plain]
+            case "POST", ["adjustendpoints"]:
+                answer = body
             case "POST", ["records"]:
-                duplicates = self.options.get("duplicates")
-                for it in body.get("create", []):
-                    if duplicates == "early" and self.find(it["dnsName"], it["recordType"]):
-                        raise Refusal(400, 0, "the record exists")
-                for it in body.get("delete", []) + body.get("updateOld", []):
-                    if it not in listed:
-                        raise Refusal(500, 0, "not as it was listed")
-                    self.remove(self.find(it["dnsName"], it["recordType"]))
-                for it in body.get("updateNew", []) + body.get("create", []):
-                    name, kind = it["dnsName"], it["recordType"]
-                    if self.find(name, kind):
-                        raise Refusal(400 if duplicates else 500, 0, "the record exists")
-                    for value in it["targets"]:
-                        self.add(name, kind, value, it.get("recordTTL", 0))
+                self.check_outage("all", "writes")
+                old = body.get("updateOld", []) + body.get("delete", [])
+                self.apply(old, body.get("create", []) + body.get("updateNew", []))
+                if "late" in self.options:
+                    raise Refusal(500, 0, "the router has not answered")
                 return 204, None, {}
             case _:
                 raise Refusal(404, 0, "not found")
         return 200, answer, {"Content-Type": WEBHOOK}
+
+    def check_outage(self, *kinds):
+        if self.options.get("outage") in kinds:
+            raise Refusal(500, 0, "the router is down")
+
+    def endpoints(self):
+        keys = "dnsName", "recordType", "recordTTL", "targets"
+        return [dict(zip(keys, it), labels={"id": it[0]}) for it in self.rrsets()]
+
+    def apply(self, old, new):
+        listed = self.endpoints()
+        if self.options.get("duplicates") == "early" and not old and any(map(self.at, new)):
+            raise Refusal(400, 0, "the record exists")
+        for it in old:
+            if it not in listed:
+                raise Refusal(500, 0, "not as it was listed")
+            self.remove(self.at(it))
+        for it in new:
+            self.check_outage("creations")
+            if it["dnsName"] in self.options.get("refuse", "").split():
+                raise Refusal(400, 0, "this name is not allowed")
+            self.create(it)
+
+    def at(self, endpoint):
+        return self.find(endpoint["dnsName"], endpoint["recordType"])
+
+    def create(self, it, **more):
+        if self.at(it):
+            raise Refusal(400, 0, "the record exists")
+        for value in it["targets"]:
+            self.add(it["dnsName"], it["recordType"], value, it.get("recordTTL", 0), **more)
+
+
+class Unifi(Webhook):
+    """It refuses wildcard aliases and TXT records with a TTL, and overwrites an alias."""
+
+    def create(self, it):
+        if it["recordType"] == "TXT" and it.get("recordTTL"):
+            raise Refusal(400, 0, "a TXT record has no TTL")
+        if it["recordType"] == "CNAME":
+            if it["dnsName"].startswith("*"):
+                raise Refusal(400, 0, "an alias cannot be a wildcard")
+            self.remove(self.at(it))
+        super().create(it)
+
+
+class Mikrotik(Webhook):
+    """It stores properties, and lists them with the router's defaults and without `webhook/`."""
+
+    def create(self, it):
+        given = it.get("providerSpecific", [])
+        properties = {each["name"].removeprefix("webhook/"): each["value"] for each in given}
+        if set(properties) - {"comment", "disabled", "regexp", "match-subdomain", "address-list"}:
+            raise Refusal(400, 0, "unknown property")
+        super().create(dict(recordTTL=3600) | it, properties=dict(disabled="false") | properties)
+
+    def endpoints(self):
+        def properties(endpoint):
+            stored = self.at(endpoint)[0].get("properties", {})
+            return [dict(name=name, value=value) for name, value in stored.items()]
+
+        return [it | dict(providerSpecific=properties(it)) for it in super().endpoints()]
+
+
+class Adguard(Webhook):
+    """It stores all its rules at once, has no TTLs, and appends to an existing RRset."""
+
+    def apply(self, old, new):
+        before = list(self.records)
+        try:
+            super().apply(old, new)
+        except Refusal:
+            self.records = before
+            raise
+
+    def create(self, it):
+        for value in it["targets"]:
+            self.add(it["dnsName"], it["recordType"], value, 0)
+
+
+class Opnsense(Webhook):
+    """It has no TTLs, stores only the first value, and drops TXT records without an error."""
+
+    def create(self, it):
+        if it["recordType"] != "TXT":
+            super().create(it | dict(targets=it["targets"][:1], recordTTL=0))
+
+
+def provider(account):
+    """The class of an account; none if its name is unknown."""
+    first, second, *_ = account.split("-") + [""]
+    routers = dict(unifi=Unifi, mikrotik=Mikrotik, adguard=Adguard, opnsense=Opnsense)
+    return dict(cloudflare=Cloudflare, gandi=Gandi, webhook=routers.get(second, Webhook)).get(first)
 
 
 def full(name):
@@ -307,13 +425,13 @@ class Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         name, *path = map(unquote, url.path[1:].split("/"))
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
-        kind = dict(cloudflare=Cloudflare, gandi=Gandi, webhook=Webhook).get(name.split("-")[0])
+        kind = provider(name)
         with self.lock:
             account = kind and self.accounts.setdefault(name, kind())
             if not account:
                 answer = 404, "no such page", {}
             elif path == ["control"]:
-                answer = 200, "\n".join(account.control(*url.query.split("+"))), {}
+                answer = 200, "\n".join(account.control(*unquote(url.query).split("+"))), {}
             else:
                 query = dict(parse_qsl(url.query))
                 answer = account.serve(self.command, path, query, self.headers, body)

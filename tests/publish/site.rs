@@ -103,6 +103,11 @@ pub(crate) fn container(id: &str, name: &str, target: &str) -> FakeContainer {
     FakeContainer::new(id, "external-dns.io/hostname", name).with("external-dns.io/target", target)
 }
 
+/// A container that wants its own name below `example.org`.
+pub(super) fn app(label: &str, target: &str) -> FakeContainer {
+    container(label, &format!("{label}.example.org"), target)
+}
+
 /// Repeats a check until it holds, for a minute at most.
 pub(crate) fn eventually<T>(mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let begin = clock();

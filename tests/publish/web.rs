@@ -12,6 +12,7 @@ use super::mock::Mock;
 use super::mock::PROVIDERS;
 use super::mock::TOKEN;
 use super::site::Publisher;
+use super::site::app;
 use super::site::container;
 use super::site::eventually;
 use crate::observe::http::get;
@@ -139,9 +140,13 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
         return Ok(());
     };
     for account in PROVIDERS {
+        let refusal = match account {
+            "webhook" => "500 Internal Server Error",
+            _ => "this name is not allowed",
+        };
         let containers = ["app", "refused", "z"].map(|name| app(name, "198.51.100.1"));
-        let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
-        publisher.await_line(&["refused.example.org", "this name is not allowed"])?;
+        let publisher = Publisher::with(&mock.directive(account, "backoff 1h 1h"), containers)?;
+        publisher.await_line(&["refused.example.org", refusal])?;
         ensure!(mock.values(account, "z")? == "A 198.51.100.1");
         let before = mock.control(account, "zone")?;
         ensure!(!before.contains("refused"), "{before}");
@@ -149,7 +154,7 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
         let engine = publisher.engine.control();
         engine.run(container("next", "app.example.org", "refused.example.net"));
         engine.destroy("app");
-        publisher.await_line(&["app.example.org", "this name is not allowed"])?;
+        publisher.await_line(&["app.example.org", refusal])?;
         mock.await_zone(account, &before)?;
     }
     Ok(())
@@ -528,7 +533,7 @@ fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> 
     mock.control("webhook", "set simple")?;
     let containers = ["app", "refused"].map(|name| app(name, "10.0.0.1,10.0.0.2"));
     let publisher = Publisher::with(&mock.directive("webhook", ""), containers)?;
-    publisher.await_line(&["this name is not allowed"])?;
+    publisher.await_line(&["refused.example.org", "500"])?;
     ensure!(mock.values("webhook", "app")? == "A 10.0.0.1");
     Ok(())
 }
@@ -581,9 +586,4 @@ fn marks_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()
         mock.await_zone(account, "")?;
     }
     Ok(())
-}
-
-/// A container that wants its own name below `example.org`.
-fn app(label: &str, target: &str) -> FakeContainer {
-    container(label, &format!("{label}.example.org"), target)
 }

@@ -27,6 +27,8 @@ pub(crate) struct Features {
     pub(crate) wishes: bool,
     /// Votes, and records that are down. Others get such records as ordinary ones.
     pub(crate) checks: bool,
+    /// Statements with provider-specific properties. Others get them without those.
+    pub(crate) properties: bool,
 }
 
 /// Stands for [`Features::standby`].
@@ -44,6 +46,9 @@ const WISHES: u8 = 4;
 /// Stands for [`Features::checks`] in metadata.
 const CHECKS: u8 = 5;
 
+/// Stands for [`Features::properties`] in metadata.
+const PROPERTIES: u8 = 6;
+
 /// Marks a source of derived names in its number: members count their sources from one.
 pub(crate) const DERIVED: u64 = 1 << 40;
 
@@ -57,6 +62,7 @@ impl Features {
         zones: true,
         wishes: true,
         checks: true,
+        properties: true,
     };
 
     /// What a member says in its metadata.
@@ -67,6 +73,7 @@ impl Features {
             zones: metadata.contains(&ZONES),
             wishes: metadata.contains(&WISHES),
             checks: metadata.contains(&CHECKS),
+            properties: metadata.contains(&PROPERTIES),
         }
     }
 
@@ -78,6 +85,7 @@ impl Features {
             (self.zones, ZONES),
             (self.wishes, WISHES),
             (self.checks, CHECKS),
+            (self.properties, PROPERTIES),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
@@ -90,6 +98,7 @@ impl Features {
             && (self.zones || !other.zones)
             && (self.wishes || !other.wishes)
             && (self.checks || !other.checks)
+            && (self.properties || !other.properties)
     }
 
     /// What both members understand.
@@ -100,6 +109,7 @@ impl Features {
             zones: self.zones && other.zones,
             wishes: self.wishes && other.wishes,
             checks: self.checks && other.checks,
+            properties: self.properties && other.properties,
         }
     }
 

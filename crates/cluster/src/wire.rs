@@ -246,6 +246,16 @@ pub(crate) struct Votes {
     pub(crate) ballot: Ballot,
 }
 
+// === impl Statement ===
+
+impl Statement {
+    /// Returns whether any of its wishes has provider-specific properties.
+    fn has_properties(&self) -> bool {
+        let mut wishes = self.wanted.values().flat_map(|wishes| wishes.iter());
+        wishes.any(|wish| wish.provider_specific.is_some())
+    }
+}
+
 /// The kinds, as they stand on the wire.
 mod kind {
     /// [`Delta`](super::Delta).
@@ -270,6 +280,9 @@ mod kind {
     pub(super) const POLL: u8 = 10;
     /// [`Votes`](super::Votes). The same goes for it.
     pub(super) const VOTES: u8 = 11;
+    /// A [`Statement`](super::Statement) in which each wish is followed by its provider-specific
+    /// properties, and at least one has some. The same goes for it.
+    pub(super) const STATEMENT_WITH_PROPERTIES: u8 = 12;
 }
 
 /// The kinds of changes, as they stand on the wire.

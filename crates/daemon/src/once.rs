@@ -1,11 +1,13 @@
 //! `portolan publish --once` and `--withdraw`: publishers without a server.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use portolan_config::{Config, ServerBlock};
+use anyhow::{Context as _, bail, ensure};
+use portolan_config::{Config, Publish, ServerBlock};
 use portolan_feed::Wishes;
+use portolan_proto::Name;
 use portolan_publish::Ending;
 use portolan_telemetry::metrics::Metrics;
 use portolan_telemetry::readiness::Readiness;
@@ -15,7 +17,7 @@ use crate::cli::{Options, PublishArgs};
 use crate::load::Origin;
 use crate::parts::Parts;
 use crate::process;
-use crate::publish::{Gatherer, lead};
+use crate::publish::{Gatherer, lead, names_to_take_over};
 use crate::source::Source;
 use crate::terminal::complain;
 
@@ -81,7 +83,8 @@ async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyho
             .await,
         );
     }
-    let mut worst = None;
+    let requested = names_to_take_over(args)?;
+    let (mut worst, mut unwanted) = (None, requested.clone());
     for block in config.blocks.iter().filter(|it| !it.publish.is_empty()) {
         let wishes = match args.withdraw {
             true => None,
@@ -90,12 +93,33 @@ async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyho
         for directive in &block.publish {
             let mut directive = directive.value.clone();
             directive.dry_run |= args.dry_run;
-            worst = worst.max(Some(
-                parts.publishers.once(&directive, wishes.as_ref()).await,
-            ));
+            let is_meant = args.publisher.iter().all(|it| *it == directive.name);
+            let take_over = match wishes.as_ref().filter(|_| is_meant) {
+                Some(wishes) => wanted_among(&requested, wishes, &directive),
+                None => BTreeSet::new(),
+            };
+            unwanted.retain(|name| !take_over.contains(name));
+            let cycle = parts
+                .publishers
+                .once(&directive, wishes.as_ref(), take_over);
+            worst = worst.max(Some(cycle.await));
         }
     }
-    worst.context("the configuration has no 'publish': name the right one with --conf")
+    let worst =
+        worst.context("the configuration has no 'publish': name the right one with --conf")?;
+    if let Some(name) = unwanted.first() {
+        bail!("no publisher is asked to publish {name}: check --take-over and --publisher");
+    }
+    Ok(worst)
+}
+
+/// Returns those of `names` that a source wants from a publisher.
+fn wanted_among(names: &BTreeSet<Name>, wishes: &Wishes, publisher: &Publish) -> BTreeSet<Name> {
+    let wanted = wishes.listen().borrow().clone();
+    let all = wanted.values().flat_map(|wishes| wishes.iter());
+    all.filter(|wish| wish.is_for(&publisher.name) && names.contains(&wish.name))
+        .map(|wish| wish.name.clone())
+        .collect()
 }
 
 /// What the sources of a block want, once all have been read.

@@ -3,15 +3,18 @@
 mod command;
 mod gather;
 mod routes;
+mod takeover;
 mod told;
 mod translate;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock};
 use portolan_feed::{Board, Wanted, Wishes};
-use portolan_publish::{Ending, Families, Provider, Publisher, Reports};
+use portolan_proto::Name;
+use portolan_publish::{Ending, Families, Provider, Publisher, Reports, Takeovers};
 use portolan_table::LayerId;
 use portolan_wan::Wan;
 use prometheus::Registry;
@@ -27,6 +30,7 @@ use crate::source::Source;
 pub(crate) use self::command::publish;
 pub(crate) use self::gather::{Gatherer, lead};
 pub(crate) use self::routes::routes;
+pub(crate) use self::takeover::names_to_take_over;
 pub(crate) use self::told::ToldZone;
 
 /// What tells other servers names, whatever the configuration in effect. Clones are the same.
@@ -81,6 +85,7 @@ struct Running {
     wanted: watch::Receiver<Wanted>,
     /// Counts how often somebody agreed that many names go.
     confirmed: watch::Sender<u64>,
+    takeovers: Takeovers,
     /// Ends it.
     stop: CancellationToken,
     /// Its task.
@@ -189,10 +194,11 @@ impl Publishers {
         &self,
         directive: &config::Publish,
         wishes: Option<&Wishes>,
+        take_over: BTreeSet<Name>,
     ) -> Ending {
         match web(directive, &self.0.tasks) {
-            Some(web) => Box::pin(self.once_at(web, directive, wishes)).await,
-            None => Box::pin(self.once_at(rfc2136(directive), directive, wishes)).await,
+            Some(web) => Box::pin(self.once_at(web, directive, wishes, take_over)).await,
+            None => Box::pin(self.once_at(rfc2136(directive), directive, wishes, take_over)).await,
         }
     }
 
@@ -202,9 +208,13 @@ impl Publishers {
         provider: impl Provider,
         directive: &config::Publish,
         wishes: Option<&Wishes>,
+        take_over: BTreeSet<Name>,
     ) -> Ending {
         match self.publisher(provider, directive, &wishes.cloned().unwrap_or_default()) {
-            Some(publisher) if wishes.is_some() => publisher.once().await,
+            Some(mut publisher) if wishes.is_some() => {
+                publisher.take_over(take_over);
+                publisher.once().await
+            }
             Some(publisher) => publisher.withdraw().await,
             None => Ending::Failed,
         }
@@ -266,6 +276,7 @@ impl Publishers {
             publisher.join(board, &job(&directive));
         }
         let wanted = wishes.listen();
+        let takeovers = publisher.takeovers();
         let (confirmed, confirmations) = watch::channel(0);
         let stop = self.0.stop.child_token();
         let work = async move {
@@ -291,6 +302,7 @@ impl Publishers {
             layer,
             wanted,
             confirmed,
+            takeovers,
             stop,
             task,
         })

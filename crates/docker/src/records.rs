@@ -201,6 +201,7 @@ impl Records {
                 data: data.into_iter().filter(is_asked_for).collect(),
                 ttl: record.ttl,
                 proxied: published.proxied,
+                provider_specific: None,
                 publishers: published.publishers.clone(),
                 ground: Ground::Labelled,
             }
@@ -214,6 +215,7 @@ impl Records {
             data: self.data(host_ips),
             ttl: self.ttl,
             proxied: published.proxied,
+            provider_specific: None,
             publishers: published.publishers.clone(),
             ground: Ground::Labelled,
         });
@@ -232,6 +234,7 @@ impl Records {
                 data: self.data(host_ips),
                 ttl: self.ttl,
                 proxied: published.and_then(|it| it.proxied),
+                provider_specific: None,
                 publishers: published
                     .map(|it| it.publishers.clone())
                     .unwrap_or_default(),

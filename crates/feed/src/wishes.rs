@@ -20,11 +20,22 @@ pub struct Wish {
     pub ttl: Option<u32>,
     /// Whether Cloudflare is to proxy it, if the source says so.
     pub proxied: Option<bool>,
+    /// Properties that only a webhook understands, if the source gives any.
+    pub provider_specific: Option<Arc<ProviderSpecific>>,
     /// The publishers that it is for, by name; none for all.
     pub publishers: Vec<Arc<str>>,
     /// Why it is wanted.
     pub ground: Ground,
 }
+
+/// The `providerSpecific` properties of an external-dns endpoint, by name.
+pub type ProviderSpecific = BTreeMap<String, String>;
+
+/// The maximum number of [`ProviderSpecific`] properties of a name.
+pub const MAX_PROPERTIES: usize = 16;
+
+/// The maximum length of the name or the value of such a property, in bytes.
+pub const MAX_PROPERTY_LENGTH: usize = 1_024;
 
 /// Why a name is wanted. Of several wishes for a name, those with the first ground count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,6 +121,7 @@ mod tests {
             data: vec![Rdata::A([192, 0, 2, 1].into())],
             ttl: None,
             proxied: None,
+            provider_specific: None,
             publishers: Vec::new(),
             ground: Ground::Labelled,
         };

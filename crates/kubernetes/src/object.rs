@@ -272,6 +272,11 @@ impl Pairs {
         self.0.iter().find(|it| *it.0 == *key).map(|it| &*it.1)
     }
 
+    /// Returns all keys with their values.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(key, value)| (&**key, &**value))
+    }
+
     /// The value of an annotation of external-dns, unless it is empty.
     pub(crate) fn external(&self, config: &Config, key: &str) -> Option<&str> {
         let find = |prefix: &str| {

@@ -3,6 +3,7 @@
 
 mod dns_endpoint;
 mod names;
+mod provider_specific;
 mod route;
 mod select;
 mod service;
@@ -60,6 +61,7 @@ pub(crate) fn read(object: &Object, objects: &Objects, config: &Config, public: 
         data: Vec::new(),
         ttl: Some(config.ttl),
         proxied: None,
+        provider_specific: None,
         publishers: Vec::new(),
         ground: if config.publish_only {
             Ground::Labelled
@@ -105,6 +107,7 @@ impl Reading<'_> {
             return;
         }
         self.template.proxied = self.proxied(annotations);
+        self.read_webhook_annotations();
         if let Some(text) = annotations.external(self.config, "ttl") {
             let time = || Some(humantime::parse_duration(text).ok()?.as_secs());
             match text.parse().ok().or_else(time) {
@@ -181,6 +184,10 @@ impl Reading<'_> {
             let wish = &mut known[index];
             wish.ttl = wish.ttl.min(self.template.ttl);
             wish.proxied = wish.proxied.max(self.template.proxied);
+            if wish.provider_specific.is_none() {
+                wish.provider_specific
+                    .clone_from(&self.template.provider_specific);
+            }
             for value in &targets.data {
                 // Both families may fill an RRset.
                 if let Err(place) = wish.data.binary_search(value)

@@ -153,6 +153,7 @@ impl Running {
             data: addresses.iter().map(|it| (*it).into()).collect(),
             ttl: Some(self.pool.ttl),
             proxied: None,
+            provider_specific: None,
             publishers: Vec::new(),
             ground: Ground::Written,
         };

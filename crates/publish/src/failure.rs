@@ -90,6 +90,9 @@ pub enum Failure {
     /// It takes none of many names.
     #[error("the provider refuses one name after the other: it answers {0}")]
     Refusing(String),
+    /// It lists its records, but fails at every write.
+    #[error("the webhook lists its records, but fails to write any: it answers {0}")]
+    Unwritable(String),
     /// Its list is not all of the zone.
     #[error("the list of records is incomplete, or changed while it was read")]
     Incomplete,
@@ -119,7 +122,10 @@ impl Failure {
             Self::Unsigned => {
                 "give the server the key; without one at the server, leave out 'key' here"
             }
-            Self::NoZone(..) => "check 'zone', and that this server is the primary of it",
+            Self::NoZone(..) => {
+                "check 'zone', and that this server is the primary of it; a forwarder zone has to \
+                 allow transfers"
+            }
             Self::NoTransfer(..) => {
                 "allow the key to transfer the zone (BIND: allow-transfer { key NAME; };), or \
                  write 'no_axfr'"
@@ -145,8 +151,12 @@ impl Failure {
             }
             Self::NoApi(_) => "check the URL behind 'publish', with its port and path",
             Self::Limited(_) => "raise 'interval', or see what else uses this account",
-            Self::Unlisted => "allow the transfer and leave out 'no_axfr', or delete them by hand",
+            Self::Unlisted => "allow the transfer, and leave out 'no_axfr' and 'ownership none'",
             Self::Refusing(_) => "check what all records share: 'comment', 'ttl', 'txt_prefix'",
+            Self::Unwritable(_) => {
+                "check the webhook's log and its right to write; if the server has no TXT \
+                 records, write 'ownership none'"
+            }
             Self::Status(_) | Self::Incomplete => "",
             Self::Server(_) => "the log of the server says more",
             Self::Io(_) | Self::Broken(_) | Self::Malformed(_) => "",

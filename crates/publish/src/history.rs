@@ -14,6 +14,7 @@ use crate::plan::Kept;
 use crate::plan::Op;
 use crate::plan::Plan;
 use crate::plan::State;
+use crate::schedule::Pace;
 
 /// What happened to names within the last hour or so.
 #[derive(Debug, Default)]
@@ -33,6 +34,8 @@ struct Past {
     count: u32,
     /// When it did last.
     at: Instant,
+    /// How long the same change is left out after that.
+    wait: Duration,
 }
 
 /// Something that happens to a name.
@@ -44,6 +47,8 @@ enum Event {
     Deleted,
     /// The server refuses to do this, with values of this hash.
     Refused(String, Op, u64),
+    /// The same with an error that may be temporary.
+    Error(String, Op, u64),
 }
 
 /// How long a name is left alone.
@@ -64,7 +69,7 @@ impl History {
         self.past.retain(|_, past| now < past.at + 2 * CALM);
         plan.keep(|change| {
             let past = self.past.get(&change.name)?;
-            past.keeps(change).filter(|_| now < past.at + CALM)
+            past.keeps(change).filter(|_| now < past.at + past.wait)
         });
     }
 
@@ -109,17 +114,37 @@ impl History {
         self.note(&change.name, event, now);
     }
 
+    /// Notes that a change met an error that may be temporary, so it is retried with backoff.
+    pub(crate) fn failed(&mut self, change: &Change, answer: String, pace: Pace, now: Instant) {
+        let event = Event::Error(answer, change.op(), sum(change));
+        let past = self.note(&change.name, event, now);
+        past.wait = pace.wait(past.count - 1).min(CALM);
+    }
+
+    /// Returns when the next change that met an error is retried, if that is after `since`.
+    pub(crate) fn next_retry(&self, since: Instant) -> Option<Instant> {
+        let failed = self.past.values();
+        let failed = failed.filter(|past| matches!(past.event, Event::Error(..)));
+        let retries = failed.map(|past| past.at + past.wait);
+        retries.filter(|retry| *retry > since).min()
+    }
+
     /// Forgets what happened to a name: whether its last change was made is not known.
     pub(crate) fn forget(&mut self, name: &Name) {
         self.past.remove(name);
     }
 
     /// Notes what happened to a name.
-    fn note(&mut self, name: &Name, event: Event, now: Instant) {
+    fn note(&mut self, name: &Name, event: Event, now: Instant) -> &mut Past {
         let before = self.past.get(name).filter(|past| past.event == event);
         let count = before.map_or(0, |past| past.count) + 1;
-        let at = now;
-        self.past.insert(name.clone(), Past { event, count, at });
+        let past = Past {
+            event,
+            count,
+            at: now,
+            wait: CALM,
+        };
+        self.past.entry(name.clone()).insert_entry(past).into_mut()
     }
 }
 
@@ -134,6 +159,10 @@ impl Past {
                 State::Refused,
                 format!("the server refuses its change ({answer}): it is tried once an hour"),
             ),
+            Event::Error(answer, op, values) if (*op, *values) == (change.op(), sum(change)) => (
+                State::Refused,
+                format!("the server refuses its change ({answer})"),
+            ),
             Event::Deleted if is_deletion && self.count >= DELETIONS => (
                 State::Contested,
                 "it came back each time that it was deleted: somebody else has our owner"
@@ -147,7 +176,9 @@ impl Past {
                     "the server does not keep what it is told: it is tried once an hour".to_owned(),
                 )
             }
-            Event::Refused(..) | Event::Deleted | Event::Written(_) => return None,
+            Event::Refused(..) | Event::Error(..) | Event::Deleted | Event::Written(_) => {
+                return None;
+            }
         };
         Some(Kept { state, why })
     }
@@ -247,6 +278,25 @@ mod tests {
             refuse(&mut history, "A 1", "");
             assert_eq!(attempt(&mut history, wanted, there, now), None);
         }
+    }
+
+    #[test]
+    fn a_change_that_meets_an_error_is_retried_with_backoff() {
+        let second = Duration::from_secs(1);
+        let pace = Pace {
+            interval: second,
+            debounce: second,
+            backoff: 5 * second,
+            max_backoff: 15 * second,
+        };
+        let (mut history, mut now) = (History::default(), Instant::now());
+        for wait in [5, 10, 15, 15] {
+            history.failed(&planned("A 1", "").changes[0], "500".to_owned(), pace, now);
+            assert_eq!(history.next_retry(now), Some(now + wait * second));
+            assert_eq!(attempt(&mut history, "A 1", "", now), Some(State::Refused));
+            now += wait * second;
+        }
+        assert_eq!(attempt(&mut history, "A 1", "", now), None);
     }
 
     #[test]

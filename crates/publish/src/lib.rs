@@ -41,6 +41,7 @@ pub use provider::Questions;
 pub use publisher::Config;
 pub use publisher::Ending;
 pub use publisher::Publisher;
+pub use publisher::Takeovers;
 pub use report::Entries;
 pub use report::Entry;
 pub use report::Place;

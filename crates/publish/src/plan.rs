@@ -12,11 +12,14 @@ mod networks;
 mod nodes;
 mod reverse;
 mod scope;
+mod takeover;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
+use portolan_feed::ProviderSpecific;
 use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -58,6 +61,11 @@ pub trait Content {
         false
     }
 
+    /// Returns the provider-specific properties that a source has given to an RRset.
+    fn provider_specific(&self, _name: &Name, _rtype: Rtype) -> Option<Arc<ProviderSpecific>> {
+        None
+    }
+
     /// Whether the provider takes care of a name.
     fn takes(&self, _name: &Name) -> bool {
         true
@@ -71,6 +79,8 @@ pub struct Plan {
     pub changes: Vec<Change>,
     /// The names that are left alone, or a part of them, and why.
     pub kept: BTreeMap<Name, Kept>,
+    /// Those of the kept names whose existing records a takeover would replace.
+    pub claimable: BTreeSet<Name>,
     /// How many RRsets of the zone are ours.
     pub owned: usize,
     /// The names that have them.
@@ -87,6 +97,8 @@ pub struct Change {
     pub parts: Vec<Part>,
     /// Marks of other programs that no RRset needs any more.
     pub retired: Vec<Proof>,
+    /// The published types whose existing RRsets the change does not touch.
+    pub untouched: Vec<Rtype>,
 }
 
 /// One RRset of a change.
@@ -113,6 +125,8 @@ pub struct Set {
     pub ttl: u32,
     /// Whether Cloudflare proxies it.
     pub is_proxied: bool,
+    /// The properties that a source gives it for a webhook.
+    pub provider_specific: Option<Arc<ProviderSpecific>>,
     /// The values, in ascending order.
     pub data: Vec<Rdata>,
 }
@@ -210,6 +224,10 @@ pub struct Settings {
     pub adopt: Vec<Adopted>,
     /// What marks that are taken over may be encrypted with.
     pub seal: Option<Seal>,
+    /// Whether the provider accepts provider-specific properties.
+    pub has_provider_specific: bool,
+    /// The names whose existing records the user has asked to take over.
+    pub take_over: BTreeSet<Name>,
 }
 
 /// What says that a record is ours.
@@ -262,6 +280,8 @@ pub fn plan<'w>(
     let mut goals = Goals::of(wishes, zone, settings, |name, mut goal, unknown| {
         judge.keep_unknown(name, &mut goal, unknown);
         let verdict = judge.wanted(name, &goal);
+        plan.claimable
+            .extend(verdict.is_claimable.then(|| name.clone()));
         plan.kept
             .extend(verdict.kept.map(|kept| (name.clone(), kept)));
         plan.changes.extend(verdict.change);
@@ -282,7 +302,7 @@ pub fn plan<'w>(
     }
     plan.changes
         .sort_unstable_by(|one, other| one.name.cmp(&other.name));
-    plan.obey(settings.policy);
+    plan.obey(settings);
     plan
 }
 
@@ -309,8 +329,8 @@ impl Plan {
             }
             if let Some(owner) = nodes.adoptable(name) {
                 let why = format!(
-                    "it belongs to the owner {owner}, whose names are taken over where they are \
-                     wanted: delete it by hand if nobody needs it"
+                    "it belongs to the owner {owner}, and no source wants it. It stays as it is, \
+                     and is adopted when a source wants it"
                 );
                 let state = State::Foreign;
                 self.kept.insert(name.clone(), Kept { state, why });
@@ -319,11 +339,15 @@ impl Plan {
     }
 
     /// Leaves out what the policy forbids.
-    fn obey(&mut self, policy: Policy) {
-        self.changes.retain(|change| match policy {
+    fn obey(&mut self, settings: &Settings) {
+        self.changes.retain(|change| match settings.policy {
             Policy::Sync => true,
             Policy::UpsertOnly => change.op() != Op::Delete,
-            Policy::CreateOnly => change.op() == Op::Create,
+            Policy::CreateOnly => match change.op() {
+                Op::Create => true,
+                Op::Update => settings.take_over.contains(&change.name),
+                Op::Delete => false,
+            },
         });
     }
 
@@ -432,6 +456,7 @@ impl Set {
         Some(Self {
             ttl: set.ttl(),
             is_proxied,
+            provider_specific: None,
             data,
         })
     }

@@ -27,7 +27,11 @@ pub trait Provider: Send + 'static {
     fn finds_all(&self, zone: &Name) -> bool;
 
     /// Gives changes the values that the server would make of them.
-    fn adjust(&mut self, _plan: &mut Plan) -> impl Future<Output = Result<(), Failure>> + Send {
+    fn adjust(
+        &mut self,
+        _zone: &Name,
+        _plan: &mut Plan,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
         async { Ok(()) }
     }
 
@@ -47,6 +51,11 @@ pub trait Provider: Send + 'static {
         changes: &[Change],
         is_known: bool,
     ) -> impl Future<Output = Applied> + Send;
+
+    /// Returns the number of RRsets in a zone whose marks the provider accepted but did not store.
+    fn dropped_marks(&self, _zone: &Name) -> usize {
+        0
+    }
 
     /// Another member may write what is wanted as our owner: those values can be ours too.
     fn expect_others(&mut self, _wanted: &Wanted) {}
@@ -82,6 +91,8 @@ pub enum Outcome {
     Outdated,
     /// The server does not want it, and answers this.
     Refused(String),
+    /// The server answers this error, which may be a refusal or a temporary fault.
+    Error(String),
 }
 
 // === impl Questions ===

@@ -1,8 +1,10 @@
 //! The loop that keeps zones as sources want them.
 
+mod diff;
 mod once;
 mod public;
 mod reconcile;
+mod takeover;
 mod tell;
 mod turns;
 mod zones;
@@ -37,8 +39,10 @@ use crate::schedule::Pace;
 use crate::schedule::Schedule;
 
 pub use once::Ending;
+pub use takeover::Takeovers;
 
 use public::PublicAddress;
+use takeover::Requests;
 use turns::Seat;
 
 /// What a publisher does.
@@ -88,6 +92,7 @@ pub struct Publisher<P> {
     share: i64,
     /// Called with the names that have changed elsewhere.
     on_change: Box<OnChange>,
+    requests: Requests,
 }
 
 /// Called with the zone and its names that have changed.
@@ -121,6 +126,8 @@ struct ZoneState {
 struct Cycle {
     /// The names that are left alone.
     kept: BTreeMap<Name, Kept>,
+    /// Those of them that a takeover would help.
+    claimable: BTreeSet<Name>,
     /// When something is to be done that has to wait.
     next: Option<Instant>,
 }
@@ -153,6 +160,7 @@ impl<P: Provider> Publisher<P> {
             families,
             share: 0,
             on_change,
+            requests: Requests::new(),
         }
     }
 
@@ -192,6 +200,7 @@ impl<P: Provider> Publisher<P> {
                         zone.schedule.hurry(now);
                     }
                 }
+                Some(request) = self.requests.receiver.recv() => Box::pin(self.on_takeover(request)).await,
                 others = Seat::changed(&mut self.seat) => self.hear(others),
                 () = PublicAddress::changed(&mut self.public) => self.on_public(),
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.look().await,
@@ -272,8 +281,14 @@ impl<P: Provider> Publisher<P> {
             tracing::info!(plugin = "publish", publisher, zone = %apex, "DNS preflight check passed");
         }
         zone.schedule.done(cycle.next, now, rand::random());
+        let dropped_marks = self.provider.dropped_marks(&zone.apex);
+        if dropped_marks > 0 && zone.report.dropped_marks == 0 {
+            let (problem, hint) = (problems::MARKS_DROPPED.code, problems::MARKS_DROPPED_REMEDY);
+            tracing::warn!(plugin = "publish", publisher, zone = %apex, problem, hint, "the provider does not store ownership records");
+        }
         zone.report = Arc::new(Report {
-            names: self.entries(zone, &wanted, &wishes, cycle.kept),
+            names: self.entries(zone, &wanted, &wishes, &cycle),
+            dropped_marks,
             success: Some(clock()),
             ..Report::default()
         });
@@ -289,6 +304,9 @@ impl<P: Provider> Publisher<P> {
         if let Failure::Limited(pause) = failure {
             wait = wait.max(*pause);
             zone.schedule.postpone(now + wait);
+        }
+        if let Failure::Unwritable(_) = failure {
+            zone.schedule.retry_on_change();
         }
         if !self.is_once {
             let backoff = format!("{wait:.1?}");

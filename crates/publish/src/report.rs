@@ -2,6 +2,7 @@
 
 pub(crate) mod problems;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -37,6 +38,8 @@ pub struct Report {
     pub failure: Option<(String, &'static str)>,
     /// The member of the cluster that publishes, if it is not this one: that has the names.
     pub elsewhere: Option<String>,
+    /// The number of RRsets whose marks the provider accepted but did not store.
+    pub(crate) dropped_marks: usize,
 }
 
 /// What becomes of names, in their order. A map would take twice the memory.
@@ -55,7 +58,9 @@ pub struct Entry {
     /// Who wants it.
     pub sources: Arc<Vec<String>>,
     /// What to do, if the name is a problem.
-    pub(crate) remedy: Option<&'static str>,
+    pub remedy: Option<Cow<'static, str>>,
+    /// Whether a takeover would replace the records that block it.
+    pub is_claimable: bool,
 }
 
 // === impl Entries ===

@@ -3,6 +3,9 @@
 //! A cycle has one connection and one question at a time: Knot answers others out of order.
 //! The zone is transferred when its serial has changed, and once an hour: what is edited in
 //! a database need not change that.
+//!
+//! A forwarder zone of Technitium accepts transfers and updates, but answers a SOA query with the
+//! record of the public zone, or with none. Such a zone is transferred in every cycle.
 
 mod lookup;
 mod packed;
@@ -83,8 +86,8 @@ pub struct Server {
 struct Listed {
     /// Its content.
     zone: Arc<Packed>,
-    /// The serial that the server had before.
-    serial: u32,
+    /// The serial in the transfer.
+    serial: Option<u32>,
     /// When.
     at: Instant,
 }
@@ -117,9 +120,8 @@ impl Rfc2136 {
         }
     }
 
-    /// The connection of this cycle, and what it says of a zone: the serial, and the answer
-    /// that has it.
-    async fn begin(&mut self, zone: &Name) -> Result<(u32, portolan_proto::Message), Failure> {
+    /// Opens the connection of this cycle, and returns the response to a SOA query for a zone.
+    async fn begin(&mut self, zone: &Name) -> Result<portolan_proto::Message, Failure> {
         let count = self.config.servers.len();
         let mut last = None;
         for index in (0..count).map(|step| (self.first + step) % count) {
@@ -128,7 +130,7 @@ impl Rfc2136 {
             };
             let opened = Session::open(server, &self.config);
             let asked = match opened.await {
-                Ok(mut session) => session.serial(zone).await.map(|found| (session, found)),
+                Ok(mut session) => session.soa(zone).await.map(|found| (session, found)),
                 Err(failure) => Err(failure),
             };
             match asked {
@@ -151,21 +153,24 @@ impl Rfc2136 {
         questions: &Questions<'_>,
     ) -> Result<Arc<Packed>, Failure> {
         self.session = None;
-        let (serial, soa) = self.begin(zone).await?;
+        let soa = self.begin(zone).await?;
+        let serial = portolan_zone::serial_of(&soa, zone);
+        let no_zone = || Failure::NoZone(zone.clone(), soa.rcode());
         let Some(session) = &mut self.session else {
             return Err(Failure::Malformed("no connection"));
         };
         let refused = self.closed.get(zone);
         let is_closed = refused.is_some_and(|at| at.elapsed() < RELIST);
         if !self.config.no_transfer && !is_closed {
-            let is_current =
-                |listed: &&Listed| listed.serial == serial && listed.at.elapsed() < RELIST;
+            let is_current = |listed: &&Listed| {
+                serial.is_some() && listed.serial == serial && listed.at.elapsed() < RELIST
+            };
             if let Some(listed) = self.listed.get(zone).filter(is_current) {
                 return Ok(Arc::clone(&listed.zone));
             }
             self.listed.remove(zone);
             match session.transfer(zone).await {
-                Ok(content) => {
+                Ok((content, serial)) => {
                     let content = Arc::new(content);
                     let listed = Listed {
                         zone: Arc::clone(&content),
@@ -178,6 +183,11 @@ impl Rfc2136 {
                         self.reporter.clear(problems::NO_TRANSFER, &subject);
                     }
                     return Ok(content);
+                }
+                Err(Failure::NoTransfer(..) | Failure::Server(_) | Failure::Io(_))
+                    if serial.is_none() =>
+                {
+                    return Err(no_zone());
                 }
                 Err(failure @ Failure::NoTransfer(..)) => {
                     self.closed.insert(zone.clone(), Instant::now());
@@ -197,6 +207,10 @@ impl Rfc2136 {
                 }
                 Err(failure) => return Err(failure),
             }
+        }
+        if serial.is_none() {
+            // Lookups would return the records of the zone that the server forwards to.
+            return Err(no_zone());
         }
         let Some(session) = &mut self.session else {
             return Err(Failure::Malformed("no connection"));

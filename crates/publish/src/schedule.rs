@@ -28,11 +28,23 @@ pub(crate) struct Schedule {
     changed: Option<(Instant, Instant)>,
     /// How often it failed one after the other.
     failures: u32,
+    /// Whether a change of wishes has to wait for the end of the backoff.
+    is_backing_off: bool,
 }
 
 /// Wishes that never stay the same are looked at after so many times the time that they
 /// should.
 const IMPATIENCE: u32 = 10;
+
+// === impl Pace ===
+
+impl Pace {
+    /// Returns the longest wait after a failure that follows this many earlier ones.
+    pub(crate) fn wait(&self, failures: u32) -> Duration {
+        let factor = 1_u32.checked_shl(failures).unwrap_or(u32::MAX);
+        self.backoff.saturating_mul(factor).min(self.max_backoff)
+    }
+}
 
 // === impl Schedule ===
 
@@ -44,12 +56,13 @@ impl Schedule {
             regular: now,
             changed: None,
             failures: 0,
+            is_backing_off: false,
         }
     }
 
     /// When the next cycle is due. What changes does not end the wait after a failure.
     pub(crate) fn due(&self) -> Instant {
-        let Some((first, last)) = self.changed.filter(|_| self.failures == 0) else {
+        let Some((first, last)) = self.changed.filter(|_| !self.is_backing_off) else {
             return self.regular;
         };
         let debounce = self.pace.debounce;
@@ -77,20 +90,23 @@ impl Schedule {
     /// one. `chance` is uniform in `0.0..1.0`.
     pub(crate) fn done(&mut self, next: Option<Instant>, now: Instant, chance: f64) {
         self.failures = 0;
+        self.is_backing_off = false;
         let regular = now + self.pace.interval.mul_f64(0.9 + 0.2 * chance);
         self.regular = next.map_or(regular, |next| next.min(regular));
     }
 
     /// A cycle has failed. Gives the time to the next one.
     pub(crate) fn failed(&mut self, now: Instant, chance: f64) -> Duration {
-        let factor = 1_u32.checked_shl(self.failures).unwrap_or(u32::MAX);
-        let longest = self.pace.backoff.saturating_mul(factor);
-        let wait = longest
-            .min(self.pace.max_backoff)
-            .mul_f64(0.5 + 0.5 * chance);
+        let wait = self.pace.wait(self.failures).mul_f64(0.5 + 0.5 * chance);
         self.failures = self.failures.saturating_add(1);
+        self.is_backing_off = true;
         self.regular = now + wait;
         wait
+    }
+
+    /// Lets a change of wishes end the wait after a failure that particular names may have caused.
+    pub(crate) fn retry_on_change(&mut self) {
+        self.is_backing_off = false;
     }
 
     /// Without changes, or after a failure, it is not looked at before `time`.

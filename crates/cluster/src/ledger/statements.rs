@@ -40,8 +40,9 @@ use crate::wire::Statement;
 pub(super) struct Statements {
     /// Ours.
     own: Statement,
-    /// The same as a message, once somebody has asked for it.
-    encoded: Option<Bytes>,
+    /// The same as a message, once somebody has asked for it, by whether the receiver understands
+    /// provider-specific properties.
+    encoded: BTreeMap<bool, Bytes>,
     /// Those of the others.
     heard: BTreeMap<MemberId, Statement>,
     /// The members, including this one, whose latest statement exceeded the limits.
@@ -82,7 +83,7 @@ impl Statements {
                 offers: Offers::new(),
                 wanted: Arc::default(),
             },
-            encoded: None,
+            encoded: BTreeMap::new(),
             heard: BTreeMap::new(),
             oversized: BTreeSet::new(),
             askers: BTreeMap::new(),
@@ -102,7 +103,7 @@ impl Statements {
     /// Gives our statement a version after this one.
     fn renew(&mut self, version: u64) {
         self.own.version = (version + 1).min(MAX_VERSION);
-        self.encoded = None;
+        self.encoded.clear();
         self.oversized.remove(&self.own.from);
     }
 }
@@ -274,8 +275,9 @@ impl Ledger {
             oversized,
             ..
         } = &mut self.statements;
-        let octets = encoded.get_or_insert_with(|| {
-            let whole = Message::Statement(own.clone()).encode();
+        let with_properties = member.features.properties;
+        let octets = encoded.entry(with_properties).or_insert_with(|| {
+            let whole = own.encode(with_properties);
             if whole.len() <= self.rules.max_octets && Message::decode(&whole).is_ok() {
                 return whole;
             }

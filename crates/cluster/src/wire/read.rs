@@ -5,7 +5,10 @@ use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 use portolan_feed::Ground;
+use portolan_feed::MAX_PROPERTIES;
+use portolan_feed::MAX_PROPERTY_LENGTH;
 use portolan_feed::Offers;
+use portolan_feed::ProviderSpecific;
 use portolan_feed::Wanted;
 use portolan_feed::Wish;
 use portolan_proto::Name;
@@ -101,7 +104,8 @@ impl Message {
             }),
             kind::ZONES => Self::Zones(reader.zones()?),
             kind::INQUIRY => Self::Inquiry(reader.inquiry()?),
-            kind::STATEMENT => Self::Statement(reader.statement()?),
+            kind::STATEMENT => Self::Statement(reader.statement(false)?),
+            kind::STATEMENT_WITH_PROPERTIES => Self::Statement(reader.statement(true)?),
             kind::POLL => Self::Poll(reader.poll()?),
             kind::VOTES => Self::Votes(reader.votes()?),
             _ => return Err(WireError::Kind),
@@ -157,7 +161,7 @@ impl<'a> Reader<'a> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if self.octet()? <= kind::VOTES {
+        if self.octet()? <= kind::STATEMENT_WITH_PROPERTIES {
             return Err(WireError::Kind);
         }
         let length = self.count(1, usize::MAX)?;
@@ -367,7 +371,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A statement, after its kind.
-    fn statement(&mut self) -> Result<Statement, WireError> {
+    fn statement(&mut self, with_properties: bool) -> Result<Statement, WireError> {
         self.length()?;
         let from = self.member()?;
         let version = self.number_to(MAX_VERSION)?;
@@ -377,7 +381,8 @@ impl<'a> Reader<'a> {
         if !offers.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(WireError::Number);
         }
-        let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(Self::wish)?)))?;
+        let wish = |reader: &mut Self| reader.wish(with_properties);
+        let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(wish)?)))?;
         let mut wanted = Wanted::new();
         for (key, (origin, wishes)) in (0..).zip(sources) {
             let (member, caption) = (from.shared(), Caption(origin.into()));
@@ -390,18 +395,22 @@ impl<'a> Reader<'a> {
                 wishes.into(),
             );
         }
-        Ok(Statement {
+        let statement = Statement {
             from,
             version,
             is_complete,
             missing,
             offers: Offers::from_iter(offers),
             wanted: Arc::new(wanted),
-        })
+        };
+        match statement.has_properties() == with_properties {
+            true => Ok(statement),
+            false => Err(WireError::Kind),
+        }
     }
 
     /// A wish.
-    fn wish(&mut self) -> Result<Wish, WireError> {
+    fn wish(&mut self, with_properties: bool) -> Result<Wish, WireError> {
         Ok(Wish {
             name: self.name()?,
             data: self.list(|it| it.octet().and_then(|rtype| it.rdata(rtype)))?,
@@ -417,7 +426,24 @@ impl<'a> Reader<'a> {
                 2 => Ground::Derived,
                 _ => return Err(WireError::Number),
             },
+            provider_specific: match with_properties {
+                true => self.properties()?,
+                false => None,
+            },
         })
+    }
+
+    /// The provider-specific properties of a wish, in ascending order of their names.
+    fn properties(&mut self) -> Result<Option<Arc<ProviderSpecific>>, WireError> {
+        let mut properties = ProviderSpecific::new();
+        for _ in 0..self.count(2, MAX_PROPERTIES)? {
+            let name = self.text(MAX_PROPERTY_LENGTH)?.to_owned();
+            if properties.keys().next_back() >= Some(&name) {
+                return Err(WireError::Text);
+            }
+            properties.insert(name, self.text(MAX_PROPERTY_LENGTH)?.to_owned());
+        }
+        Ok((!properties.is_empty()).then(|| Arc::new(properties)))
     }
 
     /// A poll, after its kind.

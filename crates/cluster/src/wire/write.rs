@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use portolan_feed::Ground;
+use portolan_feed::ProviderSpecific;
 use portolan_feed::Wish;
 use portolan_proto::Rdata;
 use portolan_table::Row;
@@ -112,7 +113,7 @@ impl Message {
                 write_number(&mut fields, inquiry.have);
                 with_length(kind::INQUIRY, &fields)
             }
-            Self::Statement(statement) => write_statement(statement),
+            Self::Statement(statement) => return statement.encode(true),
             Self::Poll(poll) => {
                 let mut fields = Vec::new();
                 write_member(&mut fields, &poll.from);
@@ -133,6 +134,15 @@ impl Message {
             }
         };
         out.into()
+    }
+}
+
+// === impl Statement ===
+
+impl Statement {
+    /// Encodes the statement, without provider-specific properties unless they are `understood`.
+    pub(crate) fn encode(&self, understood: bool) -> Bytes {
+        write_statement(self, understood && self.has_properties()).into()
     }
 }
 
@@ -343,7 +353,7 @@ fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
 }
 
 /// A statement.
-fn write_statement(statement: &Statement) -> Vec<u8> {
+fn write_statement(statement: &Statement, with_properties: bool) -> Vec<u8> {
     let mut out = Vec::new();
     write_member(&mut out, &statement.from);
     write_number(&mut out, statement.version);
@@ -363,9 +373,24 @@ fn write_statement(statement: &Statement) -> Vec<u8> {
         write_count(&mut out, wishes.len());
         for wish in wishes.iter() {
             write_wish(&mut out, wish);
+            if with_properties {
+                write_properties(&mut out, wish);
+            }
         }
     }
-    with_length(kind::STATEMENT, &out)
+    match with_properties {
+        true => with_length(kind::STATEMENT_WITH_PROPERTIES, &out),
+        false => with_length(kind::STATEMENT, &out),
+    }
+}
+
+fn write_properties(out: &mut Vec<u8>, wish: &Wish) {
+    let properties = wish.provider_specific.as_deref();
+    write_count(out, properties.map_or(0, ProviderSpecific::len));
+    for (name, value) in properties.into_iter().flatten() {
+        write_text(out, name);
+        write_text(out, value);
+    }
 }
 
 /// A wish.

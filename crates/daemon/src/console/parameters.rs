@@ -201,7 +201,7 @@ fn rtype(text: &str) -> Result<Rtype, String> {
 
 /// Hands each parameter to `take`, which says what is wrong with it. Each is one of `known`, and
 /// is there once.
-fn read(
+pub(super) fn read(
     query: &str,
     known: &[&str],
     mut take: impl FnMut(&str, String) -> Result<(), String>,

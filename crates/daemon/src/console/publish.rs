@@ -1,6 +1,7 @@
 //! Publishers in the API.
 
-use portolan_console::List;
+use portolan_console::{List, Publication};
+use portolan_proto::Name;
 use serde_json::{Value, json};
 
 use super::parameters::Fault;
@@ -17,6 +18,24 @@ impl Console {
         List::part(self.0.publishers.zones(), &part, key).ok_or_else(parameters::gone)
     }
 
+    /// Takes over the existing records of the name in the query.
+    pub(super) async fn take_over(&self, query: &str) -> Result<List<Publication>, Fault> {
+        let (name, only) = takeover_parameters(query)?;
+        let items = self.0.publishers.take_over(&name, only.as_deref()).await;
+        if items.is_empty() {
+            let which = only.map(|it| format!(" called {it:?}")).unwrap_or_default();
+            let detail = format!(
+                "no publisher{which} is asked to publish {name}; portolan publish lists the names"
+            );
+            return Err(Fault::of("name", detail));
+        }
+        Ok(List {
+            total: items.len(),
+            items,
+            next: None,
+        })
+    }
+
     /// Lets the publisher that the query names delete the names that it holds.
     pub(super) fn confirm(&self, query: &str) -> Result<Value, Fault> {
         let name = parameters::publisher(query)?;
@@ -25,4 +44,18 @@ impl Console {
             false => Err(Fault::of("name", format!("there is no publisher {name:?}"))),
         }
     }
+}
+
+/// Reads the name to take over, and the publisher if only one is meant.
+fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), Fault> {
+    let (mut name, mut publisher) = (None, None);
+    parameters::read(query, &["name", "publisher"], |key, value| {
+        match key {
+            "name" => name = Some(Name::from_ascii_or_idn(&value).map_err(|it| it.to_string())?),
+            _ => publisher = Some(value),
+        }
+        Ok(())
+    })?;
+    let name = name.ok_or_else(|| Fault::of("name", "is missing".to_owned()))?;
+    Ok((name, publisher))
 }

@@ -78,6 +78,13 @@ impl Console {
                     Box::pin(ready(respond(console.confirm(&request.query))))
                 })
             },
+            Route {
+                method: Method::Post,
+                access: Access::Local,
+                ..told("/api/v1/publish/take-over", |console, request| {
+                    Box::pin(async move { respond(console.take_over(&request.query).await) })
+                })
+            },
             told("/api/v1/events", |console, request| {
                 Box::pin(ready(console.events(&request).unwrap_or_else(Fault::told)))
             }),

@@ -1,10 +1,12 @@
-//! `portolan publish`: what other servers are told, and agreeing that many names go.
+//! `portolan publish`: what other servers are told, confirming deletions, and takeovers.
 
 use std::process::ExitCode;
 
-use portolan_console::List;
+use anyhow::anyhow;
+use portolan_console::{List, Publication};
 use portolan_telemetry::admin::Method;
 
+use super::takeover::names_to_take_over;
 use super::told::ToldZone;
 use crate::ask::{Server, ask_or_socket};
 use crate::cli::{Asker, Options, PublishAction, PublishArgs};
@@ -14,15 +16,15 @@ use crate::url::escaped;
 /// `portolan publish`.
 pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
     finish(match &args.action {
-        None => list(options, &args.asker),
+        None if args.take_over.is_empty() => list(options, &args.asker),
+        None => take_over(options, args),
+        Some(PublishAction::Confirm { .. }) if !args.take_over.is_empty() => Err(anyhow!(
+            "'confirm' and --take-over are separate commands: run one after the other"
+        )),
         Some(PublishAction::Confirm { name, asker }) => {
             let path = format!("/api/v1/publish/confirm?name={}", escaped(name));
             let at = asker.at.as_deref().or(args.asker.at.as_deref());
-            let answer = match Server::named(at) {
-                Some(server) => server.request(Method::Post, &path),
-                None => ask_or_socket(options, None, Method::Post, &path),
-            };
-            answer.map(|body| {
+            post(options, at, &path).map(|body| {
                 show(
                     asker,
                     &body,
@@ -32,6 +34,39 @@ pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
             })
         }
     })
+}
+
+/// Has the running server take records over, and returns the exit code.
+fn take_over(options: &Options, args: &PublishArgs) -> anyhow::Result<u8> {
+    let only = args.publisher.as_deref().map(escaped);
+    let only = only
+        .map(|it| format!("&publisher={it}"))
+        .unwrap_or_default();
+    let mut code = 0;
+    for name in names_to_take_over(args)? {
+        let name = name.to_string();
+        let name = name.trim_end_matches('.');
+        let path = format!("/api/v1/publish/take-over?name={}{only}", escaped(name));
+        let body = post(options, args.asker.at.as_deref(), &path)?;
+        let mut lines = Vec::new();
+        for told in read::<List<Publication>>(&body)?.items {
+            lines.push(format!("{name}: {}", told.text));
+            lines.extend(told.remedy.map(|remedy| format!("  {remedy}")));
+            if told.state != "published" {
+                code = DEGRADED;
+            }
+        }
+        show(&args.asker, &body, lines);
+    }
+    Ok(code)
+}
+
+/// Sends a request that changes something, which only the configuration's own server may get.
+fn post(options: &Options, at: Option<&str>, path: &str) -> anyhow::Result<String> {
+    match Server::named(at) {
+        Some(server) => server.request(Method::Post, path),
+        None => ask_or_socket(options, None, Method::Post, path),
+    }
 }
 
 /// Shows the names of all publishers, and gives the exit code.

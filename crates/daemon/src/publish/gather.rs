@@ -201,6 +201,7 @@ fn update(wanted: &mut Wanted, feed: &Listener, traefik_is_wan: bool) {
         },
         ttl: None,
         proxied: None,
+        provider_specific: None,
         publishers: Vec::new(),
         ground: Ground::Written,
     };

@@ -91,13 +91,25 @@ impl Publishers {
                 Fate::Unwanted => unwanted.clone(),
                 fate => fate,
             };
-            Some(fate.told(&running.directive.name, text.trim_end_matches('.')))
+            let mut told = fate.told(&running.directive.name, text.trim_end_matches('.'));
+            if let Some(remedy) = self.takeover_remedy(&told.publisher, name) {
+                told.remedy = Some(remedy);
+            }
+            Some(told)
         };
         self.lock().iter().filter_map(told).collect()
     }
 
+    fn takeover_remedy(&self, publisher: &str, name: &Name) -> Option<String> {
+        let reports = self.0.reports.all();
+        let own = reports.iter().filter(|((it, _), _)| **it == *publisher);
+        let mut entries = own.filter_map(|(_, report)| report.names.get(name));
+        let claimable = entries.find(|entry| entry.is_claimable)?;
+        claimable.remedy.as_deref().map(str::to_owned)
+    }
+
     /// What one publisher makes of a name.
-    fn fate(&self, running: &Running, name: &Name) -> Option<Fate> {
+    pub(super) fn fate(&self, running: &Running, name: &Name) -> Option<Fate> {
         let directive = &running.directive;
         let publisher = directive.name.as_str();
         let is_wanted = running

@@ -1,5 +1,6 @@
 //! From what a `publish` directive says to what the crate wants to be told.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_config as config;
@@ -97,6 +98,8 @@ fn settings(from: &config::Publish) -> Settings {
             Some(suffix) => Places::behind(suffix, &from.txt_wildcard),
             None => Places::new(&from.txt_label, &from.txt_wildcard),
         },
+        has_provider_specific: from.provider == PublishProvider::Webhook,
+        take_over: BTreeSet::new(),
         has_apex_alias: is_cloudflare,
         max_delete: match from.max_delete {
             config::PublishLimit::Share(percent) => MaxDelete::Share(percent),

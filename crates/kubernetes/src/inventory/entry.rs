@@ -211,6 +211,7 @@ impl Entry {
                     data: Vec::new(),
                     ttl: config.publish_only.then_some(u32::MAX >> 1),
                     proxied: None,
+                    provider_specific: None,
                     publishers: self.outcome.publishers.clone(),
                     ground,
                 }));

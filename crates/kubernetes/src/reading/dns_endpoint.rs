@@ -15,6 +15,7 @@ impl Reading<'_> {
     /// Adds the records of a DNSEndpoint.
     pub(super) fn dns_endpoint(&mut self, records: &[Record]) {
         let (ttl, proxied) = (self.template.ttl, self.template.proxied);
+        let annotated = self.template.provider_specific.take();
         for record in records {
             let Some(name) = self.name(&record.name).filter(|it| self.config.covers(it)) else {
                 continue;
@@ -23,6 +24,12 @@ impl Reading<'_> {
             self.template.ttl = ttl;
             self.set_ttl(record.ttl.unwrap_or(0));
             self.template.proxied = self.proxied(&record.properties).or(proxied);
+            self.template.provider_specific.clone_from(&annotated);
+            if self.config.publish_only {
+                for (name, value) in record.properties.iter() {
+                    self.set_property(name, value);
+                }
+            }
             self.record(&name, record);
             self.endpoint = None;
         }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use portolan_feed::ProviderSpecific;
 use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -67,6 +69,7 @@ struct Merged {
     ttl: Option<u32>,
     /// Whether a source wants it proxied, if any says something.
     proxied: Option<bool>,
+    provider_specific: ProviderSpecific,
 }
 
 /// The reason for a name whose record type the configuration excludes.
@@ -183,6 +186,15 @@ impl Merged {
         let ttl = wish.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
         self.proxied = self.proxied.max(wish.proxied);
+        let properties = wish.provider_specific.as_deref();
+        let properties = properties.filter(|_| settings.has_provider_specific);
+        for (name, value) in properties.into_iter().flatten() {
+            // The greater value wins, so that the order of the sources does not matter.
+            let known = self.provider_specific.entry(name.clone()).or_default();
+            if *known < *value {
+                known.clone_from(value);
+            }
+        }
         for value in &wish.data {
             let address = match value {
                 Rdata::A(v4) => IpAddr::V4(*v4),
@@ -253,6 +265,9 @@ impl Merged {
             // Cloudflare chooses the TTL of what it proxies, and lists it as 1.
             ttl: if is_proxied { 1 } else { ttl },
             is_proxied,
+            provider_specific: Some(self.provider_specific)
+                .filter(|it| !it.is_empty())
+                .map(Arc::new),
             data: Vec::new(),
         };
         let mut sets: BTreeMap<Rtype, Set> = BTreeMap::new();

@@ -35,43 +35,50 @@ pub(super) struct Verdict {
     pub(super) change: Option<Change>,
     /// Why it is not all that is wanted.
     pub(super) kept: Option<Kept>,
+    /// Whether a takeover would replace the records that block it.
+    pub(super) is_claimable: bool,
 }
 
 /// What a name has of one type.
-struct Held {
+pub(super) struct Held {
     /// The type.
-    rtype: Rtype,
+    pub(super) rtype: Rtype,
     /// Where its mark belongs.
-    place: Option<Name>,
+    pub(super) place: Option<Name>,
     /// The values.
     set: Option<Set>,
     /// Whose they are.
-    holder: Holder,
+    pub(super) holder: Holder,
 }
 
 // === impl Judge ===
 
 impl Judge<'_> {
-    /// What becomes of a name that is wanted.
-    pub(super) fn wanted(&self, name: &Name, goal: &Goal) -> Verdict {
+    /// Returns what a wanted name has of each published type.
+    pub(super) fn all_held(&self, name: &Name, goal: &Goal) -> Vec<Held> {
         let mut held: Vec<Held> = mark::types(name)
             .map(|rtype| self.held(name, rtype))
             .collect();
-        let place = held.first().and_then(|held| held.place.as_ref());
-        if self.nodes.is_hidden(name) || place.is_some_and(|place| self.nodes.is_hidden(place)) {
-            let why = "the zone hands it over to other servers (NS or DNAME), so that nobody \
-                       would see it here";
-            return Verdict::keep(State::Outside, why.to_owned());
-        }
         if self.settings.ownership == Ownership::None {
             // Without marks, a record that is as we would write it counts as written by us.
             for held in held.iter_mut().filter(|held| held.is_unmarked(goal)) {
                 held.holder = Holder::Before(self.settings.owner.clone(), Vec::new());
             }
         }
+        held
+    }
+
+    /// Compares what a name has with its goal.
+    pub(super) fn compare(&self, name: &Name, goal: &Goal, held: &[Held]) -> Verdict {
+        let place = held.first().and_then(|held| held.place.as_ref());
+        if self.nodes.is_hidden(name) || place.is_some_and(|place| self.nodes.is_hidden(place)) {
+            let why = "the zone hands it over to other servers (NS or DNAME), so that nobody \
+                       would see it here";
+            return Verdict::keep(State::Outside, why.to_owned());
+        }
         match goal {
-            Goal::Addresses(sets) => self.addresses(name, sets, &held),
-            Goal::Alias { targets, empty } => self.alias(name, targets, empty, &held),
+            Goal::Addresses(sets) => self.addresses(name, sets, held),
+            Goal::Alias { targets, empty } => self.alias(name, targets, empty, held),
         }
     }
 
@@ -109,28 +116,23 @@ impl Judge<'_> {
     }
 
     /// Whether a type is published.
-    fn has(&self, rtype: Rtype) -> bool {
+    pub(super) fn has(&self, rtype: Rtype) -> bool {
         self.settings.types.contains(&rtype)
     }
 
     /// A name with addresses. Those of both families are one matter: if one is not ours, the
-    /// other is not created.
+    /// other is not created, unless `types` leaves that one out.
     fn addresses(&self, name: &Name, sets: &BTreeMap<Rtype, Set>, held: &[Held]) -> Verdict {
         let [.., alias] = held else {
             return Verdict::default();
         };
-        let blocked = held.iter().find_map(|held| {
-            let is_wanted = sets.contains_key(&held.rtype);
-            held.blocks(is_wanted)
-        });
-        let may_go = matches!(alias.holder, Holder::Us(_)) && self.has(alias.rtype);
+        let mut managed = held.iter().filter(|held| self.has(held.rtype));
+        let blocked = managed.find_map(|held| held.blocks(sets.contains_key(&held.rtype)));
+        let may_go = self.may_delete(alias) && blocked.is_none();
         if alias.set.is_some() && !may_go {
             let why = "addresses cannot stand beside its alias".to_owned();
             let state = State::Conflict;
-            return Verdict {
-                kept: blocked.or(Some(Kept { state, why })),
-                change: None,
-            };
+            return Verdict::new(None, blocked.or(Some(Kept { state, why })));
         }
         // The usual case, which needs no parts to be put together.
         let stays = |held: &Held| {
@@ -138,18 +140,19 @@ impl Judge<'_> {
                 && held.set.is_some() == matches!(held.holder, Holder::Us(_))
         };
         if self.settings.adopt.is_empty() && held.iter().all(stays) {
-            return Verdict {
-                change: None,
-                kept: blocked,
-            };
+            return Verdict::new(None, blocked);
         }
         let parts = held.iter().filter_map(|held| {
             let wanted = sets.get(&held.rtype);
             // What is there and ours may change, and what is not there may come if nothing is
             // in its way.
             let may_change = match (&held.holder, wanted) {
-                (Holder::Us(_), None) => true,
-                (Holder::Us(_) | Holder::Before(..), Some(_)) if held.set.is_some() => true,
+                (Holder::Us(_) | Holder::Claimed(_), None) => true,
+                (Holder::Us(_) | Holder::Before(..) | Holder::Claimed(_), Some(_))
+                    if held.set.is_some() =>
+                {
+                    true
+                }
                 (_, wanted) => wanted.is_some() && blocked.is_none(),
             };
             if !self.has(held.rtype) || !may_change {
@@ -158,10 +161,11 @@ impl Judge<'_> {
             held.part(wanted.cloned())
         });
         let parts: Vec<Part> = parts.collect();
-        Verdict {
-            change: self.change(name, parts, held),
-            kept: blocked,
-        }
+        Verdict::new(self.change(name, parts, held), blocked)
+    }
+
+    fn may_delete(&self, held: &Held) -> bool {
+        matches!(held.holder, Holder::Us(_) | Holder::Claimed(_)) && self.has(held.rtype)
     }
 
     /// A name that is an alias, beside which nothing else may be (RFC 1034 §3.6.2).
@@ -170,21 +174,23 @@ impl Judge<'_> {
             let why = "a zone cannot be an alias itself: give it addresses";
             return Verdict::keep(State::Conflict, why.to_owned());
         }
+        let [addresses @ .., alias] = held else {
+            return Verdict::default();
+        };
         let is_apex = name == self.nodes.apex();
         let is_beside = |rtype: &Rtype| {
             // A provider answers an alias at the apex with addresses, beside all that is there.
-            let is_fine = BESIDE.contains(rtype) || is_apex;
+            // It also allows whatever stands beside an existing alias, such as an old mark.
+            let is_fine = BESIDE.contains(rtype) || is_apex || alias.set.is_some();
             held.iter().all(|held| held.rtype != *rtype) && !is_fine
         };
         if let Some(rtype) = self.nodes.types(name).find(is_beside) {
             let why = format!("an alias cannot stand beside its record of type {rtype}");
             return Verdict::keep(State::Conflict, why);
         }
-        let [addresses @ .., alias] = held else {
-            return Verdict::default();
-        };
         let blocked = addresses.iter().find_map(|held| match held.holder {
-            Holder::Us(_) if self.has(held.rtype) => None,
+            _ if self.may_delete(held) => None,
+            _ if held.set.is_none() && !self.has(held.rtype) => None,
             Holder::Us(_) | Holder::Nobody | Holder::Before(..) if held.set.is_some() => {
                 Some(Kept {
                     state: State::Conflict,
@@ -197,10 +203,7 @@ impl Judge<'_> {
             _ => held.blocks(false),
         });
         if let Some(kept) = blocked.or_else(|| alias.blocks(true)) {
-            return Verdict {
-                kept: Some(kept),
-                change: None,
-            };
+            return Verdict::new(None, Some(kept));
         }
         let is_there = |target: &&Name| {
             let value = Rdata::Cname((*target).clone());
@@ -212,17 +215,14 @@ impl Judge<'_> {
         let target = targets.iter().find(is_there).or_else(|| targets.first());
         let wanted = target.map(|target| Set {
             data: [Rdata::Cname(target.clone())].into(),
-            ..*empty
+            ..empty.clone()
         });
         let gone = addresses.iter().filter_map(|held| match held.holder {
-            Holder::Us(_) => held.part(None),
+            Holder::Us(_) | Holder::Claimed(_) => held.part(None),
             _ => None,
         });
         let parts = gone.chain(alias.part(wanted)).collect();
-        Verdict {
-            change: self.change(name, parts, held),
-            kept: None,
-        }
+        Verdict::new(self.change(name, parts, held), None)
     }
 
     /// The change of these parts, if there is one. Marks of other programs go with it that
@@ -231,12 +231,20 @@ impl Judge<'_> {
         let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
         let mut retired: Vec<Proof> = Vec::new();
         let mut needed: Vec<Proof> = Vec::new();
-        if !self.settings.adopt.is_empty() && parts.iter().any(|part| part.after.is_some()) {
+        let untouched = held
+            .iter()
+            .filter(|it| it.set.is_some() && !is_ours(it.rtype));
+        let untouched: Vec<Rtype> = untouched.map(|held| held.rtype).collect();
+        if parts.iter().any(|part| part.after.is_some()) {
             for held in held {
-                let (_, proofs) = self.nodes.before(name, held.rtype);
-                let is_needed = held.set.is_some() && !is_ours(held.rtype);
-                let into = if is_needed { &mut needed } else { &mut retired };
-                into.extend(proofs);
+                if untouched.contains(&held.rtype) {
+                    let marks = self.nodes.other_marks(name, held.rtype);
+                    needed.extend(marks.into_iter().map(|it| it.proof));
+                } else if let Holder::Claimed(proofs) = &held.holder {
+                    retired.extend_from_slice(proofs);
+                } else {
+                    retired.extend(self.nodes.before(name, held.rtype).1);
+                }
             }
             retired.sort_by(|one, other| one.name.cmp(&other.name));
             retired.dedup();
@@ -250,6 +258,7 @@ impl Judge<'_> {
             name: name.clone(),
             parts,
             retired,
+            untouched,
         })
     }
 }
@@ -257,12 +266,17 @@ impl Judge<'_> {
 // === impl Verdict ===
 
 impl Verdict {
+    fn new(change: Option<Change>, kept: Option<Kept>) -> Self {
+        Self {
+            change,
+            kept,
+            is_claimable: false,
+        }
+    }
+
     /// Leaves a name alone.
     fn keep(state: State, why: String) -> Self {
-        Self {
-            change: None,
-            kept: Some(Kept { state, why }),
-        }
+        Self::new(None, Some(Kept { state, why }))
     }
 }
 
@@ -287,7 +301,7 @@ impl Held {
     /// itself.
     fn blocks(&self, is_wanted: bool) -> Option<Kept> {
         match &self.holder {
-            Holder::Us(_) => None,
+            Holder::Us(_) | Holder::Claimed(_) => None,
             Holder::Other(kept) => Some(kept.clone()),
             Holder::Before(..) if is_wanted || self.set.is_none() => None,
             Holder::Before(owner, _) => Some(Kept {
@@ -300,13 +314,12 @@ impl Held {
             Holder::Nobody if self.set.is_none() => None,
             Holder::Nobody if self.rtype == Rtype::CNAME && !is_wanted => Some(Kept {
                 state: State::Conflict,
-                why: "somebody has made it an alias by hand".to_owned(),
+                why: "it is an alias that this publisher did not create".to_owned(),
             }),
             Holder::Nobody => Some(Kept {
                 state: State::Manual,
                 why: format!(
-                    "somebody has made its record of type {} by hand: delete that, and ours \
-                     takes its place",
+                    "its record of type {} was not created by this publisher",
                     self.rtype
                 ),
             }),
@@ -317,11 +330,12 @@ impl Held {
     fn part(&self, after: Option<Set>) -> Option<Part> {
         let (proof, is_marked) = match &self.holder {
             Holder::Us(proof) => (Some(proof.clone()), true),
-            Holder::Before(_, proofs) => (proofs.first().cloned(), false),
+            Holder::Before(_, proofs) | Holder::Claimed(proofs) => (proofs.first().cloned(), false),
             Holder::Nobody | Holder::Other(_) => (None, false),
         };
         // What is not ours does not go.
-        let is_ours = is_marked || after.is_some();
+        let is_claimed = matches!(self.holder, Holder::Claimed(_)) && self.set.is_some();
+        let is_ours = is_marked || is_claimed || after.is_some();
         is_ours.then(|| Part {
             rtype: self.rtype,
             place: self.place.clone(),

@@ -43,8 +43,20 @@ pub(super) enum Holder {
     /// A program has whose records are taken over, and here is who and how. A mark may
     /// stand for all types of the name.
     Before(String, Vec<Proof>),
+    /// The user has asked to take it over. These marks of other owners go.
+    Claimed(Vec<Proof>),
     /// It cannot become ours.
     Other(Kept),
+}
+
+/// A mark at a place where one of the programs in `adopt` keeps its marks.
+pub(super) struct OtherMark {
+    owner: String,
+    pub(super) proof: Proof,
+    /// Whether `adopt` names its owner.
+    is_adopted: bool,
+    /// Whether it has the program's current format.
+    is_current: bool,
 }
 
 // === impl Nodes ===
@@ -105,7 +117,11 @@ impl<'z> Nodes<'z> {
 
     /// The values of a name and type that is published.
     pub(super) fn set(&self, name: &Name, rtype: Rtype) -> Option<Set> {
-        Set::read(self.raw(name, rtype)?, self.zone.is_proxied(name, rtype))
+        let set = Set::read(self.raw(name, rtype)?, self.zone.is_proxied(name, rtype))?;
+        Some(Set {
+            provider_specific: self.zone.provider_specific(name, rtype),
+            ..set
+        })
     }
 
     /// The RRset of a name and type.
@@ -163,8 +179,24 @@ impl<'z> Nodes<'z> {
     }
 
     /// The marks of other programs: their owner, and those that are taken over, if they are.
+    ///
+    /// external-dns leaves marks of its old format behind, and reads one only where there is no
+    /// current one. Such a mark does not reserve a type that the name does not have.
     pub(super) fn before(&self, name: &Name, rtype: Rtype) -> (Option<String>, Vec<Proof>) {
-        let (mut owner, mut proofs) = (None, Vec::new());
+        let mut marks = self.other_marks(name, rtype);
+        marks.retain(|it| it.is_current || it.is_adopted || self.raw(name, rtype).is_some());
+        let deciding = marks.iter().max_by_key(|it| (it.is_current, it.is_adopted));
+        let owner = deciding.map(|it| it.owner.clone());
+        let is_adopted = deciding.is_some_and(|it| it.is_adopted);
+        let adopted = marks.into_iter().filter(|it| is_adopted && it.is_adopted);
+        let mut proofs: Vec<Proof> = adopted.map(|it| it.proof).collect();
+        proofs.dedup();
+        (owner, proofs)
+    }
+
+    /// Returns the marks that the programs in `adopt` have for an RRset, whoever owns them.
+    pub(super) fn other_marks(&self, name: &Name, rtype: Rtype) -> Vec<OtherMark> {
+        let mut marks = Vec::new();
         for adopted in &self.settings.adopt {
             let heritage = adopted.program.heritage();
             let read = |text: &str| {
@@ -172,22 +204,35 @@ impl<'z> Nodes<'z> {
                 let opened = seal.and_then(|seal| seal.open(text));
                 mark::owner(opened.as_deref().unwrap_or(text), heritage)
             };
-            for place in adopted.program.places(name, rtype) {
-                let set = self.raw(&place, Rtype::TXT);
-                let found = set.and_then(|set| Proof::find(&place, set, read));
-                match found {
-                    Some((found, proof)) if found == adopted.owner => {
-                        if !proofs.contains(&proof) {
-                            proofs.push(proof);
-                        }
-                        owner = Some(found);
-                    }
-                    Some((found, _)) if proofs.is_empty() => owner = Some(found),
-                    _ => {}
-                }
+            for (index, place) in adopted.program.places(name, rtype).iter().enumerate() {
+                let set = self.raw(place, Rtype::TXT);
+                let found = set.and_then(|set| Proof::find(place, set, read));
+                marks.extend(found.map(|(owner, proof)| OtherMark {
+                    is_adopted: owner == adopted.owner,
+                    is_current: index == 0,
+                    owner,
+                    proof,
+                }));
             }
         }
-        (owner, proofs)
+        marks
+    }
+
+    /// Returns the marks that go when an RRset is taken over, or `None` if a record other than a
+    /// mark occupies the `place` of ours.
+    pub(super) fn claim(&self, name: &Name, rtype: Rtype, place: &Name) -> Option<Vec<Proof>> {
+        if self.raw(place, Rtype::CNAME).is_some() {
+            return None;
+        }
+        // A mark of the old format may be the current mark of another name.
+        let marks = self.other_marks(name, rtype).into_iter();
+        let marks = marks.filter(|it| it.is_current || it.is_adopted);
+        let mut proofs: Vec<Proof> = marks.map(|it| it.proof).collect();
+        if let Some(set) = self.raw(place, Rtype::TXT) {
+            let (_, proof) = Proof::find(place, set, plain).filter(|it| it.1.texts.len() == 1)?;
+            proofs.push(proof);
+        }
+        Some(proofs)
     }
 
     /// The names of RRsets that are ours, each once a type, also where only the mark is
@@ -210,7 +255,7 @@ impl<'z> Nodes<'z> {
     pub(super) fn adoptable(&self, name: &Name) -> Option<String> {
         let types = self
             .types(name)
-            .filter(|rtype| mark::PUBLISHED.contains(rtype));
+            .filter(|rtype| self.settings.types.contains(rtype));
         let mut holders = types
             .map(|rtype| self.holder(name, rtype, self.settings.places.of(name, rtype).as_ref()));
         holders.find_map(|holder| match holder {

@@ -192,6 +192,7 @@ fn wishes(random: &mut StdRng) -> Vec<Wish> {
             },
             ttl,
             proxied: None,
+            provider_specific: None,
             publishers: Vec::new(),
             ground: Ground::Labelled,
         }

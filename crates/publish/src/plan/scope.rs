@@ -1,5 +1,7 @@
 //! Which names a publisher is for.
 
+use std::collections::BTreeSet;
+
 use portolan_proto::Name;
 use regex::Regex;
 
@@ -47,6 +49,20 @@ impl Scope {
         let matches = |pattern: &Regex| pattern.is_match(&text);
         self.pattern.as_ref().is_none_or(matches)
             && !self.excluded_pattern.as_ref().is_some_and(matches)
+    }
+
+    /// Returns those of a provider's zones that can contain names of the scope.
+    pub(crate) fn select_zones(&self, zones: &BTreeSet<Name>) -> Vec<Name> {
+        let closest = |name: &Name| {
+            let above = zones.iter().filter(|zone| name.is_within(zone));
+            above.max_by_key(|zone| zone.label_count())
+        };
+        let is_needed = |zone: &&Name| {
+            let overlaps = |it: &Domain| it.has(zone) || closest(&it.name) == Some(*zone);
+            (self.domains.is_empty() || self.domains.iter().any(overlaps))
+                && !self.excluded.iter().any(|domain| domain.has(zone))
+        };
+        zones.iter().filter(is_needed).cloned().collect()
     }
 }
 

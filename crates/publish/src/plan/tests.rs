@@ -33,6 +33,8 @@ pub(crate) fn settings() -> Settings {
         proxied: None,
         ownership: Ownership::Txt,
         places: places(),
+        has_provider_specific: false,
+        take_over: BTreeSet::new(),
     }
 }
 
@@ -81,6 +83,7 @@ pub(crate) fn wishes(of: &Name, text: &str) -> Vec<Wish> {
                 .first()
                 .map(|ttl| ttl.trim_matches('/').parse().unwrap()),
             proxied: None,
+            provider_specific: None,
             publishers: Vec::new(),
             ground: Ground::Labelled,
         }
@@ -263,6 +266,134 @@ fn a_name_becomes_what_is_wanted_if_it_is_ours() {
 }
 
 #[test]
+fn a_takeover_replaces_what_is_in_the_way_and_nothing_else() {
+    let takeover = Settings {
+        take_over: [name("app")].into(),
+        ..settings()
+    };
+    for (wanted, there, expected) in [
+        ("A 1", "A 1", "A 1 [me]"),
+        ("A 1", "A 2 3; TXT spf", "A 1 [me]; TXT spf"),
+        ("A 1; AAAA 1", "AAAA 2", "A 1 [me]; AAAA 1 [me]"),
+        ("A 1", "A 2; AAAA 2", "A 1 [me]; AAAA 2"),
+        ("A 1", "A 2 [you]", "A 1 [me]"),
+        ("A 1", "A - [you]", "A 1 [me]"),
+        ("A 1", "CNAME x", "A 1 [me]"),
+        ("A 1", "CNAME x [old]", "A 1 [me]"),
+        ("CNAME y", "CNAME x [you]", "CNAME y [me]"),
+        ("CNAME x", "A 1 [you]; AAAA 1", "CNAME x [me]"),
+        ("A 1", "AAAA 2", "AAAA 2"),
+        ("A 1", "CNAME x; AAAA - [you]", "AAAA - [you]; CNAME x"),
+        ("CNAME x", "A 1; MX x", "A 1; MX x"),
+        ("", "A 1", "A 1"),
+    ] {
+        let found = outcome("app", wanted, there, &takeover).0;
+        assert_eq!(found, expected, "{wanted} | {there}");
+
+        // Without the request nothing changes, and the plan says whether one would help.
+        let mut model = Model::new();
+        put(&mut model, &name("app"), there);
+        let planned = plan(&wishes(&name("app"), wanted), &model.zone(), &settings());
+        assert_eq!(planned.changes, [], "{wanted} | {there}");
+        let is_claimable = planned.claimable.contains(&name("app"));
+        assert_eq!(is_claimable, found.contains("[me]"), "{wanted} | {there}");
+    }
+    assert_eq!(outcome("other", "A 1", "A 2", &takeover).0, "A 2");
+}
+
+#[test]
+fn types_that_are_not_managed_are_no_conflict() {
+    for (types, wanted, there, expected, state) in [
+        (Rtype::AAAA, "AAAA 1", "A 1", "A 1; AAAA 1 [me]", None),
+        (
+            Rtype::A,
+            "A 1",
+            "AAAA 1 [you]",
+            "A 1 [me]; AAAA 1 [you]",
+            None,
+        ),
+        (
+            Rtype::A,
+            "A 1",
+            "CNAME - [you]",
+            "A 1 [me]; CNAME - [you]",
+            None,
+        ),
+        (
+            Rtype::CNAME,
+            "CNAME x",
+            "A - [you]",
+            "A - [you]; CNAME x [me]",
+            None,
+        ),
+        (Rtype::A, "A 1", "CNAME x", "CNAME x", Some(State::Conflict)),
+        (Rtype::CNAME, "CNAME x", "A 1", "A 1", Some(State::Conflict)),
+    ] {
+        let settings = Settings {
+            types: vec![types],
+            take_over: [name("app")].into(),
+            ..settings()
+        };
+        let found = outcome("app", wanted, there, &settings);
+        assert_eq!(found, (expected.to_owned(), state), "{wanted} | {there}");
+    }
+}
+
+#[test]
+fn a_mark_of_the_current_format_beats_one_of_the_old_format() {
+    let settings = Settings {
+        adopt: vec![Adopted {
+            program: Program::ExternalDns(mark::Affixes::default()),
+            owner: "staging".to_owned(),
+        }],
+        ..settings()
+    };
+    for (current, old, is_adopted) in [
+        (Some("production"), "staging", false),
+        (Some("staging"), "production", true),
+        (None, "staging", true),
+    ] {
+        let mut model = Model::new();
+        put(&mut model, &name("app"), "A 2");
+        model.add_text(&name("app"), &mark::text(old));
+        if let Some(current) = current {
+            model.add_text(&name("a-app"), &mark::text(current));
+        }
+        let planned = plan(&wishes(&name("app"), "A 1"), &model.zone(), &settings);
+        let state = planned.kept.get(&name("app")).map(|kept| kept.state);
+        assert_eq!(
+            planned.changes.len(),
+            usize::from(is_adopted),
+            "{current:?}"
+        );
+        assert_eq!(state, (!is_adopted).then_some(State::Foreign));
+    }
+}
+
+#[test]
+fn only_zones_that_can_contain_names_of_the_scope_are_selected() {
+    let zones = ["@", "a", "x.a", "y.a", "b"].map(name).into();
+    let domain = |text, is_below| Domain {
+        name: name(text),
+        is_below,
+    };
+    for (domains, excluded, expected) in [
+        (vec![domain("a", true)], vec![], &["a", "x.a", "y.a"][..]),
+        (vec![domain("c", false)], vec![], &["@"]),
+        (vec![domain("w.x.a", false)], vec![], &["x.a"]),
+        (vec![], vec![domain("a", true)], &["@", "a", "b"]),
+    ] {
+        let scope = Scope {
+            domains,
+            excluded,
+            ..Scope::default()
+        };
+        let selected: BTreeSet<Name> = scope.select_zones(&zones).into_iter().collect();
+        assert_eq!(selected, expected.iter().map(|it| name(it)).collect());
+    }
+}
+
+#[test]
 fn policies_leave_out_what_they_forbid() {
     for (policy, wanted, there, expected) in [
         (Policy::UpsertOnly, "", "A 1 [me]", "A 1 [me]"),
@@ -321,6 +452,7 @@ fn spelling_makes_no_change() {
         data: vec![Rdata::Aaaa("2001:DB8:0::1".parse().unwrap())],
         ttl: None,
         proxied: None,
+        provider_specific: None,
         publishers: Vec::new(),
         ground: Ground::Labelled,
     };

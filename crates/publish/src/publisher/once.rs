@@ -1,8 +1,10 @@
 //! One cycle, for the command line.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_feed::Wanted;
+use portolan_proto::Name;
 use tokio::sync::watch;
 
 use super::Publisher;
@@ -34,7 +36,9 @@ impl<P: Provider> Publisher<P> {
         self.is_once = true;
         self.config.linger = Duration::ZERO;
         self.look().await;
-        let ending = self.all().map(ending).max().unwrap_or(Ending::Empty);
+        let requested = &self.config.settings.take_over;
+        let endings = self.all().map(|zone| ending(zone, requested));
+        let ending = endings.max().unwrap_or(Ending::Empty);
         if ending == Ending::Empty {
             let (publisher, owner) = (&*self.config.name, &self.config.settings.owner);
             let hint = match self.is_withdrawing {
@@ -65,12 +69,15 @@ impl<P: Provider> Publisher<P> {
 }
 
 /// How the cycle of a zone has ended.
-fn ending(zone: &ZoneState) -> Ending {
+fn ending(zone: &ZoneState, take_over: &BTreeSet<Name>) -> Ending {
     let mut states = zone.report.names.values().map(|entry| entry.state);
     let is_left = states.any(|it| matches!(it, State::Held | State::Refused | State::Waiting));
+    let mut requested = take_over.iter().filter_map(|it| zone.report.names.get(it));
+    let is_blocked =
+        requested.any(|it| matches!(it.state, State::Manual | State::Foreign | State::Conflict));
     match zone.report.failure {
         Some(_) => Ending::Failed,
-        None if is_left || !zone.dry.is_empty() => Ending::Left,
+        None if is_left || is_blocked || !zone.dry.is_empty() => Ending::Left,
         None if zone.is_known => Ending::Done,
         None => Ending::Empty,
     }

@@ -57,7 +57,7 @@ impl<P: Provider> Publisher<P> {
             let mut planned = plan(wishes.iter().copied(), &*content, &self.config.settings);
             let planning = begin.elapsed();
             drop(content);
-            self.provider.adjust(&mut planned).await?;
+            self.provider.adjust(&zone.apex, &mut planned).await?;
             self.spare(&mut planned);
             self.note_public(&zone.apex, wishes, &|name| before_changes(&planned, name));
             keep_pointers(&mut planned, waiting);
@@ -73,6 +73,7 @@ impl<P: Provider> Publisher<P> {
             let held = planned.kept.iter();
             let held = held.filter(|(_, kept)| kept.state == State::Held);
             zone.held = held.map(|(name, _)| name.clone()).collect();
+            cycle.claimable = std::mem::take(&mut planned.claimable);
             if self.config.is_dry_run {
                 self.tell_dry(zone, &planned);
                 cycle.kept = planned.kept;
@@ -80,6 +81,11 @@ impl<P: Provider> Publisher<P> {
             }
             let is_outdated = self.carry_out(zone, &mut planned, planning).await?;
             cycle.kept = planned.kept;
+            cycle.next = cycle
+                .next
+                .into_iter()
+                .chain(zone.history.next_retry(now))
+                .min();
             if !is_outdated {
                 break;
             }
@@ -102,7 +108,12 @@ impl<P: Provider> Publisher<P> {
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
         let (create, update, delete) = (count(Op::Create), count(Op::Update), count(Op::Delete));
         tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
-        let changes = std::mem::take(&mut planned.changes);
+        let mut changes = std::mem::take(&mut planned.changes);
+        if zone.schedule.failures() > 0 {
+            // A name that makes the provider fail must not block those after it in every cycle.
+            let start = rand::random_range(0..changes.len());
+            changes.rotate_left(start);
+        }
         let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
         let Applied { outcomes, failure } = applied.await;
         for change in changes.iter().skip(outcomes.len()) {
@@ -113,7 +124,11 @@ impl<P: Provider> Publisher<P> {
         for (change, outcome) in changes.iter().zip(outcomes) {
             let is_made = outcome == Outcome::Done;
             self.families.count_change(&publisher, change.op(), is_made);
-            match outcome {
+            let refusal = |answer: &str| {
+                let why = format!("the server refuses its change ({answer})");
+                (State::Refused, why)
+            };
+            let (state, why) = match outcome {
                 Outcome::Done => {
                     if made.len() < MOST_LOGGED {
                         self.tell_made(&zone.apex, change);
@@ -121,24 +136,26 @@ impl<P: Provider> Publisher<P> {
                     made.push(&change.name);
                     zone.is_known = true;
                     zone.history.made(change, now);
+                    continue;
                 }
                 Outcome::Outdated => {
                     is_outdated = true;
                     let why = "the server has something at this name that it did not list";
-                    let (state, why) = (State::Manual, why.to_owned());
-                    planned
-                        .kept
-                        .insert(change.name.clone(), Kept { state, why });
+                    (State::Manual, why.to_owned())
                 }
                 Outcome::Refused(answer) => {
-                    let why = format!("the server refuses its change ({answer})");
-                    zone.history.refused(change, answer, now);
-                    let state = State::Refused;
-                    planned
-                        .kept
-                        .insert(change.name.clone(), Kept { state, why });
+                    zone.history.refused(change, answer.clone(), now);
+                    refusal(&answer)
                 }
-            }
+                Outcome::Error(answer) => {
+                    let pace = self.config.pace;
+                    zone.history.failed(change, answer.clone(), pace, now);
+                    refusal(&answer)
+                }
+            };
+            planned
+                .kept
+                .insert(change.name.clone(), Kept { state, why });
         }
         (self.on_change)(&zone.apex, &made);
         let changes = made.len();

@@ -1,5 +1,6 @@
 //! What a publisher tells people: lines of the log, reports and gauges.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,12 +12,17 @@ use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 
+use super::Cycle;
 use super::Publisher;
 use super::ZoneState;
 use super::clock;
+use super::diff::Diff;
+use super::diff::diffs;
 use crate::plan::Change;
 use crate::plan::Kept;
+use crate::plan::Op;
 use crate::plan::Plan;
+use crate::plan::Set;
 use crate::plan::State;
 use crate::provider::Provider;
 use crate::report::Entries;
@@ -37,7 +43,10 @@ impl<P: Provider> Publisher<P> {
     pub(super) fn tell_made(&self, zone: &Name, change: &Change) {
         let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
         let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
-        tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, "published name changed");
+        let before = change.parts.iter().filter_map(|part| part.before.as_ref());
+        let old_targets = before.flat_map(Set::texts).collect::<Vec<_>>().join(" ");
+        let old_targets = (op == Op::Update).then_some(&*old_targets);
+        tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, old_targets, "published name changed");
     }
 
     /// Says what would be done, if that is not what was said last.
@@ -47,11 +56,17 @@ impl<P: Provider> Publisher<P> {
         }
         let publisher = &*self.config.name;
         for change in &planned.changes {
-            let op = change.op();
-            for (rtype, set) in change.values() {
-                let targets: Vec<String> = set.texts();
-                let (rtype, targets) = (rtype.to_string(), targets.join(" "));
-                tracing::info!(plugin = "publish", publisher, zone = %zone.apex, name = %change.name, "type" = rtype, targets, "dry-run: would {op}");
+            for diff in diffs(change, &self.config.settings) {
+                let Diff {
+                    op,
+                    rtype,
+                    targets,
+                    old,
+                    new,
+                    changes,
+                } = diff;
+                let rtype = rtype.to_string();
+                tracing::info!(plugin = "publish", publisher, zone = %zone.apex, name = %change.name, "type" = rtype, targets, changes, old, new, "dry-run: would {op}");
             }
         }
         zone.dry.clone_from(&planned.changes);
@@ -63,7 +78,9 @@ impl<P: Provider> Publisher<P> {
         zone: &ZoneState,
         wanted: &Wanted,
         wishes: &[&Wish],
-        kept: BTreeMap<Name, Kept>,
+        Cycle {
+            kept, claimable, ..
+        }: &Cycle,
     ) -> Entries {
         let mut names: Vec<&Name> = wishes
             .iter()
@@ -75,7 +92,7 @@ impl<P: Provider> Publisher<P> {
         let mut entries = Vec::with_capacity(names.len());
         let sources = sources(&names, wanted);
         let mixed = mixed(wishes);
-        let demands = demands(wishes, &kept);
+        let demands = demands(wishes, kept);
         for (name, sources) in names.into_iter().zip(sources) {
             let (state, why) = match kept.get(name) {
                 Some(kept) => (kept.state, kept.why.clone()),
@@ -85,9 +102,13 @@ impl<P: Provider> Publisher<P> {
             let before = before.filter(|entry| entry.state == state);
             let demand = demands.get(name).copied().unwrap_or(Demand::None);
             let scope = &self.config.settings.scope;
-            let remedy = problems::remedy(name, (state, &why), demand, scope);
+            let is_claimable = claimable.contains(name);
+            let remedy = match is_claimable {
+                true => Some(problems::takeover_remedy(name, state).into()),
+                false => problems::remedy(name, (state, &why), demand, scope).map(Cow::from),
+            };
             if before.is_none() && state != State::Published {
-                self.log_left_alone(&zone.apex, name, (state, &why), remedy);
+                self.log_left_alone(&zone.apex, name, (state, &why), remedy.as_deref());
             }
             let loses_alias = state == State::Published && mixed.contains(name);
             let entry = Entry {
@@ -95,7 +116,8 @@ impl<P: Provider> Publisher<P> {
                 why,
                 since: before.map_or_else(clock, |entry| entry.since),
                 sources,
-                remedy: remedy.or_else(|| loses_alias.then_some(problems::MIXED_REMEDY)),
+                remedy: remedy.or_else(|| loses_alias.then_some(problems::MIXED_REMEDY.into())),
+                is_claimable,
             };
             if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
                 let publisher = &*self.config.name;

@@ -15,6 +15,7 @@ pub(crate) const FAILS: Kind = Kind::warning("publish_fails");
 pub(crate) const HELD: Kind = Kind::warning("publish_held");
 pub(crate) const CONTESTED: Kind = Kind::warning("publish_contested");
 pub(crate) const WAITS: Kind = Kind::warning("publish_waits");
+pub(crate) const MARKS_DROPPED: Kind = Kind::warning("publish_ownership_dropped");
 pub(crate) const NOT_PUBLISHED: Kind = Kind::notice("name_not_published");
 pub(crate) const NO_TRANSFER: Kind = Kind::info("publish_no_transfer");
 
@@ -26,6 +27,9 @@ pub(crate) const CONTESTED_REMEDY: &str =
 
 pub(crate) const MIXED_REMEDY: &str =
     "Give the name either addresses or an alias as its target, the same in all sources.";
+
+pub(crate) const MARKS_DROPPED_REMEDY: &str = "If the server behind a webhook has no TXT records, \
+    write 'ownership none'. If it only rejects their names, change 'txt_prefix' and 'txt_wildcard'.";
 
 const PLUGIN: &str = "publish";
 
@@ -77,8 +81,8 @@ pub(crate) fn remedy(
     Some(match state {
         State::Published | State::Held | State::Contested => return None,
         State::Refused | State::Unstable => {
-            "Look for the cause at the provider. The name is retried every hour, and after a \
-             restart."
+            "Look for the cause at the provider. The name is retried at least once an hour, and \
+             after a restart."
         }
         _ if demand == Demand::None || !scope.has(name) || why == OTHER_TYPE => return None,
         _ if demand == Demand::AllNames && (is_unplaced || state == State::Private) => return None,
@@ -95,13 +99,34 @@ pub(crate) fn remedy(
             "Give its source an address. For a container, set HOSTIP; for the public address, \
              run portolan wan."
         }
-        State::Manual => "Delete the existing record at the provider, or choose another name.",
-        State::Foreign => "Take the name over with 'adopt', or choose another name.",
-        State::Conflict => {
-            "Delete the conflicting record at the provider, use addresses instead of an alias, \
+        State::Manual => {
+            "If another program keeps the records of one type, leave that type out of 'types'. \
+             Otherwise correct the cause, or choose another name."
+        }
+        State::Foreign => {
+            "Take the name over with 'adopt', leave the other owner's record type out of 'types', \
              or choose another name."
         }
+        State::Conflict => {
+            "Use addresses instead of an alias, check that 'types' includes the type of the \
+             existing record, or choose another name."
+        }
     })
+}
+
+/// Returns what to do about a name whose existing records a takeover would replace.
+pub(crate) fn takeover_remedy(name: &Name, state: State) -> String {
+    let quote = if name.is_wildcard() { "'" } else { "" };
+    let command = format!("portolan publish --take-over {quote}{}{quote}", plain(name));
+    match state {
+        State::Foreign => format!(
+            "If that owner no longer publishes the name, run {command}, or use 'adopt' for all \
+             its names. Otherwise choose another name."
+        ),
+        _ => format!(
+            "Stop any other program that updates the record, then run {command} to take it over."
+        ),
+    }
 }
 
 /// Makes the problems of `reporter` those that the reports of all publishers show.
@@ -115,10 +140,11 @@ pub(crate) fn update(reporter: &Reporter, reports: &BTreeMap<Place, Arc<Report>>
     reporter.replace_with(FAILS, zones(fails), |_| {});
     reporter.replace_with(HELD, zones(held), |_| {});
     reporter.replace_with(CONTESTED, zones(contested), |_| {});
+    reporter.replace_with(MARKS_DROPPED, zones(marks_dropped), |_| {});
     let names = reports.iter().flat_map(|((publisher, _), report)| {
         let entries = report.names.all().iter();
         entries.filter_map(move |(name, entry)| {
-            let remedy = entry.remedy?;
+            let remedy = entry.remedy.as_deref()?;
             let is_elsewhere = entry.state == State::Outside && has_other(reports, publisher, name);
             (!is_elsewhere).then(|| not_published(publisher, name, entry, remedy))
         })
@@ -171,6 +197,16 @@ fn contested(place: &Place, report: &Report) -> Option<Problem> {
     let problem = in_zone(CONTESTED, place, title).with_remedy(CONTESTED_REMEDY);
     Some(problem.with_detail(format!(
         "Names come back each time that {publisher} deletes them."
+    )))
+}
+
+fn marks_dropped(place: &Place, report: &Report) -> Option<Problem> {
+    let count = Some(report.dropped_marks).filter(|count| *count > 0)?;
+    let title = format!("The provider of {} drops ownership records.", place.0);
+    let problem = in_zone(MARKS_DROPPED, place, title).with_remedy(MARKS_DROPPED_REMEDY);
+    Some(problem.with_detail(format!(
+        "It accepted the TXT records of {count} RRsets, but does not list them. These RRsets are \
+         updated for now, but are no longer recognized as ours after a restart."
     )))
 }
 

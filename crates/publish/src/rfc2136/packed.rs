@@ -107,6 +107,11 @@ impl Packer {
         is_over.ok_or(Broken::Malformed("a message without answers"))
     }
 
+    /// Returns the serial that the transfer has begun with.
+    pub(super) fn serial(&self) -> Option<u32> {
+        self.serial.map(u32::from_be_bytes)
+    }
+
     /// Whether the next record of a transfer ends it.
     fn ends(&mut self, owner: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, Broken> {
         let is_soa = rtype == Rtype::SOA && *owner == self.records.apex;

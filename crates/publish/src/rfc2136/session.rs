@@ -99,17 +99,16 @@ impl Session {
         })
     }
 
-    /// Asks for the serial of a zone.
-    pub(super) async fn serial(&mut self, apex: &Name) -> Result<(u32, Message), Failure> {
+    /// Queries the SOA record of a zone. The response need not be authoritative.
+    pub(super) async fn soa(&mut self, apex: &Name) -> Result<Message, Failure> {
         let message = match self.ask(query(apex, Rtype::SOA)).await {
             Err(refused @ Failure::KeyRefused(..)) => {
                 return Err(self.why_refused(apex, refused).await);
             }
             message => message?,
         };
-        let serial = serial_of(&message, apex)?;
         self.is_known = true;
-        Ok((serial, message))
+        Ok(message)
     }
 
     /// Why a server refuses a question without a word: some do that for a zone that they do not
@@ -124,8 +123,8 @@ impl Session {
         }
     }
 
-    /// Has a zone handed over: all of it, or an error.
-    pub(super) async fn transfer(&mut self, apex: &Name) -> Result<Packed, Failure> {
+    /// Transfers a whole zone, and returns it with its serial.
+    pub(super) async fn transfer(&mut self, apex: &Name) -> Result<(Packed, Option<u32>), Failure> {
         let transferring = async {
             let mut question = self.send(query(apex, Rtype::AXFR)).await?;
             let mut packer = Packer::new(apex.clone());
@@ -140,7 +139,10 @@ impl Session {
                     Ok(false) => {}
                     // RFC 8945 §5.3.1: the last message is signed.
                     Ok(true) if !question.is_complete() => return Err(Failure::Unsigned),
-                    Ok(true) => return Ok(packer.finish()),
+                    Ok(true) => {
+                        let serial = packer.serial();
+                        return Ok((packer.finish(), serial));
+                    }
                     Err(Broken::Refused(rcode @ (Rcode::REFUSED | Rcode::NOTAUTH))) => {
                         return Err(Failure::NoTransfer(apex.clone(), rcode));
                     }

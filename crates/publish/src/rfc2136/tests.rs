@@ -190,6 +190,28 @@ async fn a_refused_transfer_is_tried_again_after_an_hour() {
 }
 
 #[tokio::test]
+async fn a_zone_without_an_authoritative_soa_is_transferred_in_every_cycle() {
+    for (transfer, is_usable) in [(Rcode::NOERROR, true), (Rcode::NOTAUTH, false)] {
+        let transfers = Arc::new(AtomicUsize::new(0));
+        let count = Arc::clone(&transfers);
+        let mut server = with(move |asked| match is_about(asked, Rtype::AXFR) {
+            true => {
+                count.fetch_add(1, Ordering::Relaxed);
+                transfer
+            }
+            false => Rcode::SERVFAIL,
+        })
+        .await;
+        for _ in 0..2 {
+            let listed = server.list(&Model::apex(), &Questions::default()).await;
+            assert_eq!(listed.is_ok(), is_usable);
+            assert_eq!(matches!(listed, Err(Failure::NoZone(..))), !is_usable);
+        }
+        assert_eq!(transfers.load(Ordering::Relaxed), 2);
+    }
+}
+
+#[tokio::test]
 async fn a_name_goes_as_a_whole_only_where_all_of_it_was_listed() {
     let name = "app.example.org".parse().unwrap();
     let mut model = Model::new();

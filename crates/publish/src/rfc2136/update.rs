@@ -113,7 +113,9 @@ impl Update {
         }
         let comes = |part: &Part| part.before.is_none() && part.after.is_some();
         if alias.is_none() && change.parts.iter().any(comes) {
-            let is_known = |rtype: &Rtype| part_of(*rtype).filter(is_there).is_some();
+            let is_known = |rtype: &Rtype| {
+                part_of(*rtype).filter(is_there).is_some() || change.untouched.contains(rtype)
+            };
             let free = mark::types(name);
             let none = free.filter(|rtype| !is_known(rtype));
             let none = none.map(|rtype| Prerequisite::NoSet(name.clone(), rtype));

@@ -36,6 +36,8 @@ pub struct Client {
     tls: Option<Arc<ClientConfig>>,
     /// The media type of requests and answers.
     pub(super) media_type: &'static str,
+    /// Whether 500 in response to a POST may be the refusal of a record.
+    pub(super) refuses_with_500: bool,
     /// Until when the provider refuses requests.
     barred: Instant,
     /// Until when requests wait, because few are left.
@@ -116,6 +118,7 @@ impl Client {
             tasks: tasks.clone(),
             tls: None,
             media_type: "application/json",
+            refuses_with_500: false,
             barred: now,
             paused: now,
             has_yielded: false,
@@ -187,6 +190,7 @@ impl Client {
         if method == Method::GET {
             tokio::time::sleep_until(self.paused).await;
         }
+        let is_post = method == Method::POST;
         let address = self.address()?;
         let exchange = Box::pin(self.exchange(address, method, path, body));
         let answer = tokio::time::timeout(self.timeout, exchange).await;
@@ -217,6 +221,7 @@ impl Client {
             }
             // Following it would hand the token to another server.
             300..400 => Err(Failure::NoApi(answer.said)),
+            500 if is_post && self.refuses_with_500 => Ok(answer),
             408 | 500.. => Err(Failure::Status(answer.said)),
             _ => Ok(answer),
         }

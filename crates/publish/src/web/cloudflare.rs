@@ -112,13 +112,8 @@ impl Cloudflare {
         settings: &Settings,
     ) -> Result<Outcome, Failure> {
         let path = format!("{}/batch", self.path(client, apex).await?);
-        let comment = match settings.ownership {
-            Ownership::Comment => format!("{} {}", mark::text(&settings.owner), self.comment),
-            Ownership::Txt | Ownership::None => self.comment.clone(),
-        };
-        let answer = client
-            .send(Method::POST, &path, Some(&batch(steps, comment.trim())))
-            .await?;
+        let body = batch(steps, |old| comment(old, &self.comment, settings));
+        let answer = client.send(Method::POST, &path, Some(&body)).await?;
         self.is_full = answer.has_code(&[FULL]);
         match answer.status {
             status if status.is_success() && *answer.at("/success") == true => Ok(Outcome::Done),
@@ -130,9 +125,9 @@ impl Cloudflare {
 }
 
 /// The body of a batch. Objects are changed in place, since deletions and additions reach
-/// Cloudflare's servers one by one.
-fn batch(steps: &[Step], comment: &str) -> Value {
-    let [mut deletes, mut puts, mut posts] = [const { Vec::new() }; 3];
+/// Cloudflare's servers one by one. A patch keeps tags and settings, which a put would reset.
+fn batch(steps: &[Step], comment: impl Fn(&str) -> String) -> Value {
+    let [mut deletes, mut patches, mut posts] = [const { Vec::new() }; 3];
     for step in steps {
         let (name, rtype) = &step.key;
         let mut spare = step
@@ -151,22 +146,42 @@ fn batch(steps: &[Step], comment: &str) -> Value {
                 "content": value,
                 "ttl": step.ttl,
                 "proxied": step.is_proxied,
-                "comment": comment,
             });
             match same.or_else(|| spare.next()) {
                 Some(record) => {
                     object["id"] = json!(record.handle);
-                    if comment.is_empty() {
-                        object["comment"] = json!(record.comment);
+                    let comment = comment(&record.comment);
+                    if comment != record.comment {
+                        object["comment"] = json!(comment);
                     }
-                    puts.push(object);
+                    patches.push(object);
                 }
-                None => posts.push(object),
+                None => {
+                    object["comment"] = json!(comment(""));
+                    posts.push(object);
+                }
             }
         }
         deletes.extend(spare.map(|record| json!({ "id": record.handle })));
     }
-    json!({ "deletes": deletes, "puts": puts, "posts": posts })
+    json!({ "deletes": deletes, "patches": patches, "posts": posts })
+}
+
+/// Returns the comment for a record that has the comment `old`. A note in it stays, and the
+/// `configured` text is only used where there is none.
+fn comment(old: &str, configured: &str, settings: &Settings) -> String {
+    if settings.ownership != Ownership::Comment {
+        return if old.is_empty() { configured } else { old }.to_owned();
+    }
+    let (marks, words): (Vec<_>, Vec<_>) = old
+        .split(' ')
+        .partition(|word| listing::comment_owner(word).is_some());
+    let (mark, note) = (mark::text(&settings.owner), words.join(" "));
+    match note.trim() {
+        "" => format!("{mark} {configured}").trim_end().to_owned(),
+        _ if marks == [mark.as_str()] => old.to_owned(),
+        note => format!("{mark} {note}"),
+    }
 }
 
 /// The items of a page, and the number of all.
@@ -204,6 +219,7 @@ fn record(item: &Value) -> Option<(Key, Record)> {
         is_proxied: item["proxied"] == true,
         comment: listing::text(&item["comment"]),
         handle: listing::text(&item["id"]),
+        ..Record::default()
     };
     Some((key, record))
 }

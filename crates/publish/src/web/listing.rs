@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
+use std::sync::Arc;
 
+use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rrset;
@@ -26,6 +28,8 @@ pub struct Listing {
     sets: BTreeMap<Key, (Vec<u8>, bool)>,
     /// The names that the provider takes care of.
     pub(super) scope: Scope,
+    /// The properties that sources have given to its RRsets.
+    pub(super) given: BTreeMap<Key, Arc<ProviderSpecific>>,
 }
 
 /// A name and a type.
@@ -45,6 +49,8 @@ pub(super) struct Record {
     pub(super) is_proxied: bool,
     /// Its comment.
     pub(super) comment: String,
+    /// The properties that a webhook lists with it.
+    pub(super) provider_specific: ProviderSpecific,
     /// What the provider knows it by: an id, or the item itself in JSON.
     pub(super) handle: String,
 }
@@ -68,6 +74,7 @@ impl Listing {
             apex: apex.clone(),
             sets: records.iter().map(set).collect(),
             scope: Scope::default(),
+            given: BTreeMap::new(),
         }
     }
 
@@ -89,7 +96,7 @@ impl Listing {
         for (key, records) in records {
             let mut owners = records
                 .iter()
-                .map(|record| mark::owner(record.comment.split(' ').next()?, "external-dns"));
+                .map(|record| record.comment.split(' ').find_map(comment_owner));
             if let Some(owner) = owners.next().flatten()
                 && owners.all(|other| other.as_ref() == Some(&owner))
             {
@@ -118,9 +125,18 @@ impl Content for Listing {
             .is_some_and(|(_, is_proxied)| *is_proxied)
     }
 
+    fn provider_specific(&self, name: &Name, rtype: Rtype) -> Option<Arc<ProviderSpecific>> {
+        self.given.get(&(name.clone(), rtype)).cloned()
+    }
+
     fn takes(&self, name: &Name) -> bool {
         self.scope.has(name)
     }
+}
+
+/// Returns the owner that a word of a comment names, if the word is a mark.
+pub(super) fn comment_owner(word: &str) -> Option<String> {
+    mark::owner(word, "external-dns")
 }
 
 /// An RRset in wire form, with one record at least.

@@ -1,7 +1,9 @@
 //! Changes as writes of single RRsets, in an order that may be cut off anywhere.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
@@ -10,6 +12,7 @@ use super::listing::Record;
 use super::listing::Records;
 use super::listing::data;
 use super::listing::unquoted;
+use super::properties;
 use crate::mark;
 use crate::mark::Places;
 use crate::plan::Change;
@@ -30,6 +33,10 @@ pub(super) struct Step {
     pub(super) ttl: u32,
     /// Whether Cloudflare is to proxy it.
     pub(super) is_proxied: bool,
+    /// The properties that a source gives it.
+    pub(super) provider_specific: Option<Arc<ProviderSpecific>>,
+    /// The listed properties that it keeps, unless a source gives them another value.
+    pub(super) kept_properties: ProviderSpecific,
     /// The name that it is the mark of.
     pub(super) marked: Option<Name>,
 }
@@ -39,7 +46,7 @@ pub(super) struct Step {
 pub(super) enum Progress {
     /// The RRset has the values that were listed.
     Untouched,
-    /// The old values are gone, and the new ones have not come.
+    /// Old values are gone, and not all new ones have come.
     Half,
     /// It is made.
     Made,
@@ -73,7 +80,11 @@ impl Step {
                 ..mark
             }));
             if part.before != part.after || needs(Ownership::Comment) {
-                writes.push(Self::deletion(key, records).with(after));
+                let mut step = Self::deletion(key, records).with(after);
+                let given = part.before.as_ref();
+                let given = given.and_then(|it| it.provider_specific.as_deref());
+                step.kept_properties = properties::not_given(&step.before, given);
+                writes.push(step);
             }
         }
         for proof in change
@@ -100,6 +111,8 @@ impl Step {
             before,
             values: Vec::new(),
             is_proxied: false,
+            provider_specific: None,
+            kept_properties: ProviderSpecific::new(),
             marked: None,
         }
     }
@@ -114,6 +127,7 @@ impl Step {
             values: values.collect(),
             ttl: set.ttl,
             is_proxied: set.is_proxied,
+            provider_specific: set.provider_specific.clone(),
             ..self
         }
     }
@@ -135,15 +149,20 @@ impl Step {
                     && data(rtype, records) == data(rtype, found)
             }
         };
-        let after = Record {
+        let after = [Record {
             values: self.values.clone(),
             ..Record::default()
+        }];
+        // A router stores each value on its own, and may stop at any of them.
+        let is_part_of = |records: &[Record]| match self.key.1 {
+            Rtype::TXT => texts(found).is_subset(&texts(records)),
+            rtype => data(rtype, found).is_subset(&data(rtype, records)),
         };
         if is_found(&self.before) {
             Progress::Untouched
-        } else if is_found(&[after]) {
+        } else if is_found(&after) {
             Progress::Made
-        } else if found.is_empty() {
+        } else if found.is_empty() || is_part_of(&self.before) || is_part_of(&after) {
             Progress::Half
         } else {
             Progress::Overtaken
@@ -160,7 +179,9 @@ impl Step {
     ) -> Progress {
         let is_missing = |mark: &Self| mark.progress(records) != Progress::Made;
         match self.progress(records) {
-            Progress::Made if self.new_mark(steps, places).is_some_and(is_missing) => {
+            Progress::Made | Progress::Half
+                if self.new_mark(steps, places).is_some_and(is_missing) =>
+            {
                 Progress::Overtaken
             }
             progress => progress,
@@ -195,6 +216,8 @@ impl Step {
                 .flat_map(|it| it.values.clone())
                 .collect(),
             ttl: self.before.first().map_or(0, |record| record.ttl),
+            provider_specific: None,
+            kept_properties: properties::not_given(&self.before, None),
             ..self.clone()
         }
     }
@@ -218,14 +241,24 @@ pub(super) fn rollback(steps: &[Step], records: &Records, places: &Places) -> Ve
     steps.iter().rev().filter(is_begun).map(undo).collect()
 }
 
-/// Divides changes into batches of `most` operations. All of one change stay together.
-pub(super) fn batches<T>(mut rest: &[(T, Vec<Step>)], most: usize) -> Vec<&[(T, Vec<Step>)]> {
+/// Returns whether steps both remove or overwrite something and write something.
+pub(super) fn replaces(steps: &[Step]) -> bool {
+    steps.iter().any(|it| !it.before.is_empty()) && steps.iter().any(|it| !it.values.is_empty())
+}
+
+/// Divides changes into batches of `most` operations. All of one change stay together, and a
+/// change that `goes_alone` has a batch of its own.
+pub(super) fn batches<T>(
+    mut rest: &[(T, Vec<Step>)],
+    most: usize,
+    goes_alone: impl Fn(&T, &[Step]) -> bool,
+) -> Vec<&[(T, Vec<Step>)]> {
     let mut batches = Vec::new();
     while !rest.is_empty() {
         let mut sum = 0;
-        let fitting = rest.iter().take_while(|(_, steps)| {
+        let fitting = rest.iter().take_while(|(change, steps)| {
             sum += steps.iter().map(Step::operations).sum::<usize>();
-            sum <= most
+            sum <= most && !goes_alone(change, steps)
         });
         let (batch, more) = rest.split_at(fitting.count().max(1));
         batches.push(batch);

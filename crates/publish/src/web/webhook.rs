@@ -1,4 +1,7 @@
 //! Webhooks of external-dns: one list of endpoints for all zones, and no transactions.
+//!
+//! The published webhooks delete first, then create one record after the other, and stop at the
+//! first error. They report every error as 500, whether a record is refused or the router is down.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -20,6 +23,7 @@ use super::listing::Key;
 use super::listing::Record;
 use super::listing::Records;
 use super::listing::bare;
+use super::properties;
 use super::step::Step;
 use crate::failure::Failure;
 use crate::plan::Domain;
@@ -79,6 +83,7 @@ impl Webhook {
         apex: &Name,
     ) -> Result<Vec<(Key, Record)>, Failure> {
         client.media_type = MEDIA_TYPE;
+        client.refuses_with_500 = true;
         // After a failure it is asked again: it may have been restarted with another filter.
         let filter = match self
             .filter
@@ -192,6 +197,7 @@ impl Webhook {
                     .filter(|_| is_planned)
                     .and_then(whole)
                     .unwrap_or_else(|| endpoint(step));
+                properties::add(&mut new, &step.kept_properties);
                 new["labels"] = match &step.marked {
                     Some(name) => json!({ "ownedRecord": bare(name) }),
                     None => json!({ "owner": owner }),
@@ -209,9 +215,10 @@ impl Webhook {
         let answer = client
             .send(Method::POST, "/records", Some(&json!(lists)))
             .await?;
-        Ok(match answer.status.is_success() {
-            true => Outcome::Done,
-            false => Outcome::Refused(answer.said),
+        Ok(match answer.status {
+            status if status.is_success() => Outcome::Done,
+            StatusCode::INTERNAL_SERVER_ERROR => Outcome::Error(answer.said),
+            _ => Outcome::Refused(answer.said),
         })
     }
 }
@@ -236,8 +243,12 @@ fn endpoint(step: &Step) -> Value {
         "recordType": step.key.1.to_string(),
         "targets": step.values,
     });
-    if step.ttl > 0 {
+    // external-dns sends its ownership records without a TTL, and UniFi refuses one on TXT.
+    if step.ttl > 0 && step.marked.is_none() {
         endpoint["recordTTL"] = json!(step.ttl);
+    }
+    if let Some(given) = &step.provider_specific {
+        properties::add(&mut endpoint, given);
     }
     endpoint
 }
@@ -253,6 +264,7 @@ fn endpoints(answer: &Answer) -> Result<Vec<(Key, Record)>, Failure> {
             ttl: listing::ttl(&item["recordTTL"]),
             values: listing::texts(&item["targets"]),
             handle: item.to_string(),
+            provider_specific: properties::read(item),
             ..Record::default()
         };
         Some((key, record))

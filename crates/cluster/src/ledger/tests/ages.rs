@@ -10,6 +10,7 @@ const FIRST: Features = Features {
     zones: false,
     wishes: false,
     checks: false,
+    properties: false,
 };
 
 #[test]

@@ -15,6 +15,7 @@ const FIRST: Features = Features {
     zones: false,
     wishes: false,
     checks: false,
+    properties: false,
 };
 
 #[test]

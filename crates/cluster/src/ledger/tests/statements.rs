@@ -1,6 +1,7 @@
 //! What publishers are told of other members.
 
 use portolan_feed::Ground;
+use portolan_feed::Offers;
 use portolan_feed::Others;
 use portolan_feed::Turn;
 use portolan_feed::Wish;
@@ -109,6 +110,31 @@ fn a_member_of_the_first_release_is_neither_asked_nor_told_nor_waited_for() {
 }
 
 #[test]
+fn properties_go_only_to_members_that_understand_them() {
+    let mut bench = Bench::new();
+    let Message::Statement(own) = statement(&id("me", 1), 1, true) else {
+        panic!("it is a statement");
+    };
+    bench.act(|ledger, now| ledger.state(Some(own.wanted), Offers::new(), now));
+    for (address, properties, kind) in [(2, false, 9), (3, true, 12)] {
+        let from = id(&format!("m{address}"), 1);
+        let features = Features {
+            properties,
+            ..Features::OURS
+        };
+        bench.joined_with(&from, address, features);
+        let told = bench.receive(&Message::Inquiry(Inquiry { from, have: 0 }));
+        let octets = &told.sends[0].octets;
+        let Ok(Message::Statement(heard)) = Message::decode(octets) else {
+            panic!("{octets:?}");
+        };
+        let wish = &heard.wanted.values().next().unwrap()[0];
+        assert_eq!(octets[1], kind);
+        assert_eq!(wish.provider_specific.is_some(), properties);
+    }
+}
+
+#[test]
 fn a_statement_that_is_too_large_is_told_of_at_both_ends() {
     let mut bench = Bench::new();
     let from = bench.with_a();
@@ -142,6 +168,7 @@ fn statement(from: &MemberId, version: u64, is_able: bool) -> Message {
         data: vec![rdata],
         ttl: Some(ttl),
         proxied: Some(false),
+        provider_specific: Some(Arc::new([("comment".into(), "shop".into())].into())),
         publishers: vec!["far".into()],
         ground: Ground::Written,
     };

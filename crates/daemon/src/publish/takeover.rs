@@ -1,0 +1,58 @@
+//! Taking over existing records at the request of the user.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use portolan_console::{Fate, Publication};
+use portolan_proto::Name;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Publishers, Running};
+use crate::cli::PublishArgs;
+
+/// How long a request waits for the publishers. The command waits longer for its response.
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+// === impl Publishers ===
+
+impl Publishers {
+    /// Takes over the records of a name at every publisher that is asked to publish it, or at
+    /// `only` one, and returns what each of them makes of the name afterwards.
+    pub(crate) async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<Publication> {
+        let is_meant = |running: &&Running| {
+            only.is_none_or(|only| only == running.directive.name)
+                && match self.fate(running, name) {
+                    None | Some(Fate::Unwanted) => false,
+                    Some(Fate::Kept { state, .. }) => state != "outside",
+                    Some(_) => true,
+                }
+        };
+        let handle = |it: &Running| (it.directive.name.clone(), it.takeovers.clone());
+        let meant: Vec<_> = self.lock().iter().filter(is_meant).map(handle).collect();
+        let (deadline, mut told) = (Instant::now() + TIMEOUT, Vec::new());
+        for (publisher, takeovers) in meant {
+            let request = timeout_at(deadline, takeovers.request(name.clone()));
+            if request.await.is_ok() {
+                let all = self.explain(name, &Fate::Unwanted).into_iter();
+                told.extend(all.filter(|it| it.publisher == publisher));
+            } else {
+                told.push(Publication {
+                    text: format!("{publisher} has not finished within {TIMEOUT:?}."),
+                    remedy: Some("Check portolan status, and repeat the command.".to_owned()),
+                    state: "pending".to_owned(),
+                    publisher,
+                });
+            }
+        }
+        told
+    }
+}
+
+/// Parses the names behind `--take-over`.
+pub(crate) fn names_to_take_over(args: &PublishArgs) -> anyhow::Result<BTreeSet<Name>> {
+    let parse = |text: &String| {
+        Name::from_ascii_or_idn(text).with_context(|| format!("--take-over {text:?} is not a name"))
+    };
+    args.take_over.iter().map(parse).collect()
+}

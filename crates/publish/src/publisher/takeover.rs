@@ -1,0 +1,84 @@
+//! Requests to take over existing records.
+//!
+//! A request holds for one cycle. It must not stay in effect, or it would later take a record
+//! that the user has never seen.
+
+use std::collections::BTreeSet;
+
+use portolan_proto::Name;
+use tokio::sync::{mpsc, oneshot};
+
+use super::Publisher;
+use crate::provider::Provider;
+
+/// A handle that asks a running publisher to take records over.
+#[derive(Clone, Debug)]
+pub struct Takeovers(mpsc::Sender<Request>);
+
+/// The queue of a publisher's requests.
+pub(super) struct Requests {
+    sender: mpsc::Sender<Request>,
+    pub(super) receiver: mpsc::Receiver<Request>,
+}
+
+#[derive(Debug)]
+pub(super) struct Request {
+    name: Name,
+    done: oneshot::Sender<()>,
+}
+
+const MAX_QUEUED: usize = 16;
+
+// === impl Takeovers ===
+
+impl Takeovers {
+    /// Takes over the records of a name, and returns when the publisher's report shows the
+    /// result. Dropping the future withdraws a request that the publisher has not begun.
+    pub async fn request(&self, name: Name) {
+        let (done, is_done) = oneshot::channel();
+        if self.0.send(Request { name, done }).await.is_ok() {
+            drop(is_done.await);
+        }
+    }
+}
+
+// === impl Requests ===
+
+impl Requests {
+    pub(super) fn new() -> Self {
+        let (sender, receiver) = mpsc::channel(MAX_QUEUED);
+        Self { sender, receiver }
+    }
+}
+
+// === impl Publisher ===
+
+impl<P: Provider> Publisher<P> {
+    /// Returns a handle for takeovers while the publisher runs.
+    pub fn takeovers(&self) -> Takeovers {
+        Takeovers(self.requests.sender.clone())
+    }
+
+    /// Makes [`Self::once`] take over the existing records of these names.
+    pub fn take_over(&mut self, names: BTreeSet<Name>) {
+        self.config.settings.take_over = names;
+    }
+
+    /// Runs a cycle for a request in the zone of its name.
+    pub(super) async fn on_takeover(&mut self, Request { name, done }: Request) {
+        if done.is_closed() || !self.is_active() {
+            return;
+        }
+        let mut zones = std::mem::take(&mut self.zones);
+        let above = zones.iter_mut().enumerate();
+        let above = above.filter(|(_, zone)| name.is_within(&zone.apex));
+        if let Some((index, zone)) = above.max_by_key(|(_, zone)| zone.apex.label_count()) {
+            zone.history.forget(&name);
+            self.take_over([name].into());
+            self.cycle(zone, index == 0).await;
+            self.take_over(BTreeSet::new());
+        }
+        self.zones = zones;
+        self.gauge();
+    }
+}

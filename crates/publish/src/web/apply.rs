@@ -1,0 +1,229 @@
+//! Making changes in batches, so that a name that the provider refuses costs no other name.
+
+use std::time::Duration;
+
+use portolan_proto::Name;
+use tokio::time::Instant;
+
+use super::listing::Records;
+use super::step::{self, Progress, Step};
+use super::{Api, Web, cloudflare, webhook};
+use crate::failure::Failure;
+use crate::plan::{Change, Op, Ownership};
+use crate::provider::Outcome;
+
+/// What the writes of one plan have shown about the provider.
+#[derive(Default)]
+pub(super) struct Run {
+    /// The outcomes of the first changes, in their order.
+    pub(super) outcomes: Vec<Outcome>,
+    /// The listing after the last write that a webhook refused.
+    later: Option<Records>,
+    /// Whether the provider has made a write, or a part of one.
+    has_written: bool,
+    /// The number of consecutive names that were refused for the first time.
+    refused: usize,
+    /// The number of consecutive names whose old records could not be restored.
+    lost: usize,
+}
+
+/// After so many names are refused in a row, the others wait for the next cycle.
+const HOPELESS: usize = 16;
+
+/// After this many consecutive names are lost, the webhook seems to delete but not to create.
+const MAX_LOST: usize = 3;
+
+/// How long a name is remembered that got an error while other writes succeeded.
+const REMEMBER_REJECTED: Duration = Duration::from_hours(2);
+
+// === impl Web ===
+
+impl Web {
+    /// Makes changes, and tells an outage of the provider from the refusal of single names.
+    ///
+    /// A webhook answers 500 to both. It counts as an outage if nothing was written and several
+    /// names have failed that are not known to be rejected.
+    pub(super) async fn change(
+        &mut self,
+        zone: &Name,
+        changes: &[Change],
+        run: &mut Run,
+    ) -> Result<(), Failure> {
+        self.rejected
+            .retain(|_, at| at.elapsed() < REMEMBER_REJECTED);
+        let result = self.change_in_batches(zone, changes, run).await;
+        let mut suspects = Vec::new();
+        for (change, outcome) in changes.iter().zip(&run.outcomes) {
+            let Outcome::Error(said) = outcome else {
+                self.rejected.remove(&change.name);
+                continue;
+            };
+            if run.has_written || self.rejected.contains_key(&change.name) {
+                self.rejected.insert(change.name.clone(), Instant::now());
+            } else {
+                suspects.push(said.clone());
+            }
+        }
+        if let [said, _, ..] = &*suspects {
+            run.outcomes.clear();
+            return Err(Failure::Unwritable(said.clone()));
+        }
+        result
+    }
+
+    /// Makes changes in batches, and halves a batch until each name that fails stands alone.
+    async fn change_in_batches(
+        &mut self,
+        zone: &Name,
+        changes: &[Change],
+        run: &mut Run,
+    ) -> Result<(), Failure> {
+        let records = &self.memory.entry(zone.clone()).or_default().listed;
+        let steps = changes
+            .iter()
+            .map(|it| (it, Step::all(it, records, &self.settings)));
+        let all: Vec<_> = steps.collect();
+        let mut waiting = match self.api {
+            Api::Cloudflare(_) => step::batches(&all, cloudflare::MOST_OPERATIONS, |_, _| false),
+            Api::Gandi(_) => step::batches(&all, 0, |_, _| false),
+            // A webhook deletes the old records of all names before it creates the first new one.
+            Api::Webhook(_) => step::batches(&all, webhook::MOST_OPERATIONS, |change, steps| {
+                step::replaces(steps) || self.rejected.contains_key(&change.name)
+            }),
+        };
+        waiting.reverse();
+        let mut full = None;
+        while let Some(batch) = waiting.pop() {
+            let is_new = batch.iter().any(|(change, _)| change.op() == Op::Create);
+            let outcome = match full.clone().filter(|_| is_new) {
+                Some(refusal) => refusal,
+                None => self.send_batch(zone, batch, run).await?,
+            };
+            if outcome != Outcome::Done && batch.len() > 1 {
+                let (first, second) = batch.split_at(batch.len() / 2);
+                waiting.extend([second, first]);
+                continue;
+            }
+            if outcome != Outcome::Done && matches!(&self.api, Api::Cloudflare(api) if api.is_full)
+            {
+                // Asking for each further name would use up the account's requests.
+                full = Some(outcome.clone());
+            }
+            run.outcomes.extend(batch.iter().map(|_| outcome.clone()));
+            let is_known = |(change, _): &(&Change, _)| self.rejected.contains_key(&change.name);
+            match outcome {
+                Outcome::Refused(said) | Outcome::Error(said) if full.is_none() => {
+                    run.refused += usize::from(!batch.iter().any(is_known));
+                    if (run.refused == HOPELESS || run.lost == MAX_LOST) && !waiting.is_empty() {
+                        return Err(Failure::Refusing(said));
+                    }
+                }
+                _ => (run.refused, run.lost) = (0, 0),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends one batch, and notes what the next listing is expected to show.
+    async fn send_batch(
+        &mut self,
+        zone: &Name,
+        batch: &[(&Change, Vec<Step>)],
+        run: &mut Run,
+    ) -> Result<Outcome, Failure> {
+        self.client.may_write()?;
+        for (change, _) in batch {
+            self.note(zone, change);
+        }
+        let steps: Vec<Step> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
+        let outcome = self.attempt(zone, &steps, batch.len() == 1, run).await?;
+        if outcome != Outcome::Done {
+            return Ok(outcome);
+        }
+        run.has_written |= !steps.is_empty();
+        let memory = self.memory.entry(zone.clone()).or_default();
+        for (change, _) in batch {
+            memory.given.note(change);
+            if self.settings.ownership == Ownership::Txt {
+                memory.unlisted.note(change, true);
+            }
+        }
+        for step in steps {
+            match step.values.is_empty() {
+                true => memory.listed.remove(&step.key),
+                false => memory.listed.insert(step.key, Vec::new()),
+            };
+        }
+        Ok(outcome)
+    }
+
+    /// Makes the steps of a batch. A webhook that refuses them may have made some, so the zone
+    /// is listed again, and further attempts go by that listing. A name that is refused when it
+    /// `is_alone` gets back what it had.
+    async fn attempt(
+        &mut self,
+        zone: &Name,
+        steps: &[Step],
+        is_alone: bool,
+        run: &mut Run,
+    ) -> Result<Outcome, Failure> {
+        let outcome = match &run.later {
+            None => self.write(zone, steps).await?,
+            Some(records) if self.is_overtaken(steps, records) => return Ok(Outcome::Outdated),
+            Some(records) => {
+                let left = steps
+                    .iter()
+                    .filter(|it| it.progress(records) != Progress::Made);
+                let left: Vec<Step> = left.map(|it| it.rebased(records)).collect();
+                self.write(zone, &left).await?
+            }
+        };
+        if outcome == Outcome::Done || !matches!(self.api, Api::Webhook(_)) {
+            return Ok(outcome);
+        }
+        let records = run.later.insert(self.read(zone).await?);
+        let is_made = |it: &Step| it.progress(records) == Progress::Made;
+        if matches!(outcome, Outcome::Error(_)) && steps.iter().all(is_made) {
+            // The webhook has failed after the write, for example while it waited for the router.
+            return Ok(Outcome::Done);
+        }
+        let is_begun = |it: &Step| matches!(it.progress(records), Progress::Half | Progress::Made);
+        run.has_written |= steps.iter().any(is_begun);
+        let back = step::rollback(steps, records, &self.settings.places);
+        if let Api::Webhook(api) = &self.api
+            && is_alone
+            && !back.is_empty()
+        {
+            let owner = &self.settings.owner;
+            let undone = api.write(&mut self.client, &back, owner, false).await?;
+            run.lost += usize::from(undone != Outcome::Done);
+        }
+        Ok(match self.is_overtaken(steps, records) {
+            true => Outcome::Outdated,
+            false => outcome,
+        })
+    }
+
+    fn is_overtaken(&self, steps: &[Step], records: &Records) -> bool {
+        let progress = |it: &Step| it.progress_among(steps, records, &self.settings.places);
+        steps.iter().any(|it| progress(it) == Progress::Overtaken)
+    }
+
+    /// Notes what a change is about to send: it may be made although its answer is lost.
+    fn note(&mut self, zone: &Name, change: &Change) {
+        let memory = self.memory.entry(zone.clone()).or_default();
+        memory.unlisted.note(change, false);
+        for part in &change.parts {
+            let is_unproven = match self.settings.ownership {
+                Ownership::Txt => part.before.is_none(),
+                Ownership::Comment => false,
+                Ownership::None => true,
+            };
+            if let Some(after) = part.after.as_ref().filter(|_| is_unproven) {
+                let key = (change.name.clone(), part.rtype);
+                let values = memory.sent.entry(key).or_default();
+                values.extend(after.data.iter().cloned());
+            }
+        }
+    }
+}

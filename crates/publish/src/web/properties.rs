@@ -1,0 +1,97 @@
+//! The `providerSpecific` properties of a webhook's endpoints.
+//!
+//! A listing does not show which properties came from a source. MikroTik's webhook lists
+//! `webhook/comment` as `comment` and adds the router's defaults, and most others list none. So
+//! the publisher remembers what it has given, and keeps all other properties.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_feed::ProviderSpecific;
+use serde_json::{Value, json};
+
+use super::listing::{Key, Record, Records, text};
+use crate::plan::{Change, Plan};
+
+/// The properties that sources have given to the RRsets of a zone.
+#[derive(Debug, Default)]
+pub(super) struct Given(pub(super) BTreeMap<Key, Arc<ProviderSpecific>>);
+
+const FIELD: &str = "providerSpecific";
+
+// === impl Given ===
+
+impl Given {
+    /// Counts properties as given where an RRset is listed with them, as it is after a restart.
+    pub(super) fn recognize(&mut self, plan: &mut Plan, records: &Records) {
+        for change in &mut plan.changes {
+            for part in &mut change.parts {
+                let wanted = part.after.as_ref();
+                let wanted = wanted.and_then(|it| it.provider_specific.as_ref());
+                let key = (change.name.clone(), part.rtype);
+                if let (Some(before), Some(wanted)) = (&mut part.before, wanted)
+                    && before.provider_specific.is_none()
+                    && let Some(listed) = records.get(&key)
+                    && listed.iter().all(|record| has_all(record, wanted))
+                {
+                    before.provider_specific = Some(Arc::clone(wanted));
+                    self.0.insert(key, Arc::clone(wanted));
+                }
+            }
+        }
+    }
+
+    /// Notes the properties of a change that was made.
+    pub(super) fn note(&mut self, change: &Change) {
+        for part in &change.parts {
+            let key = (change.name.clone(), part.rtype);
+            let after = part.after.as_ref();
+            match after.and_then(|it| it.provider_specific.clone()) {
+                Some(properties) => self.0.insert(key, properties),
+                None => self.0.remove(&key),
+            };
+        }
+    }
+}
+
+/// Reads the properties of an endpoint.
+pub(super) fn read(endpoint: &Value) -> ProviderSpecific {
+    let items = endpoint[FIELD].as_array().into_iter().flatten();
+    items
+        .map(|item| (text(&item["name"]), text(&item["value"])))
+        .collect()
+}
+
+/// Adds those properties to an endpoint that it does not have yet.
+pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
+    let known = read(endpoint);
+    let missing = properties.iter();
+    let missing = missing.filter(|(name, _)| get(&known, name).is_none());
+    let all = known.iter().chain(missing);
+    let all: Vec<Value> = all
+        .map(|(name, value)| json!({ "name": name, "value": value }))
+        .collect();
+    if !all.is_empty() {
+        endpoint[FIELD] = all.into();
+    }
+}
+
+/// Returns the properties of listed records without those that a source has `given`.
+pub(super) fn not_given(listed: &[Record], given: Option<&ProviderSpecific>) -> ProviderSpecific {
+    let all = listed.iter().flat_map(|record| &record.provider_specific);
+    all.filter(|(name, _)| given.is_none_or(|given| get(given, name).is_none()))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
+}
+
+fn has_all(record: &Record, wanted: &ProviderSpecific) -> bool {
+    let mut wanted = wanted.iter();
+    wanted.all(|(name, value)| get(&record.provider_specific, name) == Some(value))
+}
+
+/// Looks a property up, with or without the prefix that an annotation gives it.
+fn get<'p>(properties: &'p ProviderSpecific, name: &str) -> Option<&'p String> {
+    let bare = name.strip_prefix("webhook/").unwrap_or(name);
+    let prefixed = || properties.get(&format!("webhook/{bare}"));
+    properties.get(bare).or_else(prefixed)
+}

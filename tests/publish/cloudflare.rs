@@ -1,0 +1,77 @@
+//! What belongs to others at Cloudflare: notes, tags, settings and zones.
+
+use anyhow::ensure;
+
+use super::mock::Mock;
+use super::once::publish;
+use super::site::{Publisher, app, block, container};
+use crate::docker::fake::FakeEngine;
+
+const MARK: &str = "heritage=external-dns,external-dns/owner=home";
+
+#[test]
+fn an_update_keeps_notes_tags_and_settings() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    for (account, lines, comment) in [
+        ("cloudflare", "", format!("{MARK} for the shop")),
+        ("cloudflare-2", "comment ours", format!("shop {MARK}")),
+        (
+            "cloudflare-3",
+            "comment ours\nownership txt",
+            "shop".to_owned(),
+        ),
+    ] {
+        let directive = mock.directive(account, lines);
+        let publisher = Publisher::with(&directive, [app("app", "198.51.100.1")])?;
+        publisher.await_line(&["preflight check passed"])?;
+        let fields = [
+            ("comment", format!("\"{comment}\"")),
+            ("tags", r#"["team:shop"]"#.to_owned()),
+            ("settings", r#"{"ipv4_only": true}"#.to_owned()),
+        ];
+        for (field, value) in &fields {
+            mock.control(account, &format!("edit app.example.org {field} {value}"))?;
+        }
+        let engine = publisher.engine.control();
+        engine.run(container("next", "app.example.org", "198.51.100.2"));
+        mock.await_values(account, "app", "A 198.51.100.1 A 198.51.100.2")?;
+        for (field, value) in &fields {
+            let found = mock.control(account, &format!("field app.example.org {field}"))?;
+            ensure!(found.lines().any(|it| it == value), "{account}: {found}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn an_alias_is_adopted_beside_its_old_mark() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    mock.control("cloudflare", "add app.example.org CNAME old.example.net")?;
+    for place in ["app", "cname-app"] {
+        let words = format!("add {place}.example.org TXT \"{MARK}-old\"");
+        mock.control("cloudflare", &words)?;
+    }
+    let directive = mock.directive("cloudflare", "adopt external-dns home-old");
+    let _publisher = Publisher::with(&directive, [app("app", "lb.example.net")])?;
+    let adopted = format!("app.example.org CNAME lb.example.net 300 {MARK}");
+    mock.await_zone("cloudflare", &adopted)
+}
+
+#[test]
+fn zones_outside_the_domain_are_not_listed() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let engine = FakeEngine::apart()?;
+    engine.control().run(app("app", "198.51.100.1"));
+    mock.control("cloudflare", "set closed example.net")?;
+    for (lines, code) in [("", 1), ("domain example.org", 0), ("exclude net", 0)] {
+        let corefile = block(&engine, &mock.directive("cloudflare", lines));
+        publish(&corefile, &["--once"], code)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! What a dry run shows.
+
+use anyhow::{Context as _, ensure};
+use serde_json::Value;
+
+use super::mock::Mock;
+use super::once::publish;
+use super::site::{app, block};
+use crate::docker::fake::FakeEngine;
+
+const MARK: &str = "heritage=external-dns,external-dns/owner";
+
+#[test]
+fn a_dry_run_shows_the_old_and_the_new_state_of_each_record() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let engine = FakeEngine::apart()?;
+    for (label, address) in [("same", 1), ("moved", 2), ("shielded", 1), ("slow", 1)] {
+        let record = format!("add {label}.example.org A 198.51.100.{address}");
+        mock.control("cloudflare", &record)?;
+        let mark = format!("add a-{label}.example.org TXT \"{MARK}=old\"");
+        mock.control("cloudflare", &mark)?;
+    }
+    for words in [
+        "edit shielded.example.org proxied true",
+        "edit slow.example.org ttl 3600",
+        "add both.example.org A 198.51.100.1",
+        "add both.example.org AAAA 2001:db8::1",
+        &format!("edit both.example.org comment \"{MARK}=home\""),
+    ] {
+        mock.control("cloudflare", words)?;
+    }
+    for label in ["same", "moved", "shielded", "slow", "both", "new"] {
+        engine.control().run(app(label, "198.51.100.1"));
+    }
+    let before = mock.control("cloudflare", "zone")?;
+    let directive = mock.directive("cloudflare", "adopt external-dns old");
+    let log = publish(&block(&engine, &directive), &["--once", "--dry-run"], 4)?.stdout;
+    ensure!(mock.control("cloudflare", "zone")? == before);
+
+    let mut found = Vec::new();
+    for line in log.lines().filter(|line| line.contains("dry-run: would")) {
+        let line: Value = serde_json::from_str(line).context(log.clone())?;
+        let fields = ["msg", "name", "type", "changes", "old", "new"];
+        let fields = fields.map(|field| line[field].as_str().unwrap_or("?"));
+        found.push(fields.join(" | ").replace(".example.org.", ""));
+    }
+    found.sort();
+    let usual = "198.51.100.1, TTL 300, proxy off";
+    let expected = [
+        format!("create | new | A | record | none | {usual}"),
+        "delete | both | AAAA | record | 2001:db8::1, TTL 300, proxy off | none".to_owned(),
+        format!(
+            "update | moved | A | targets, ownership | 198.51.100.2, TTL 300, proxy off | {usual}"
+        ),
+        format!("update | same | A | ownership only | {usual} | {usual}"),
+        format!(
+            "update | shielded | A | proxy, ownership | 198.51.100.1, TTL 300, proxy on | {usual}"
+        ),
+        format!("update | slow | A | TTL, ownership | 198.51.100.1, TTL 3600, proxy off | {usual}"),
+    ];
+    let expected = expected.map(|line| format!("dry-run: would {line}"));
+    ensure!(found == expected, "{found:#?}\n{log}");
+    Ok(())
+}
