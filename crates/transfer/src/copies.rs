@@ -183,7 +183,8 @@ impl Copies {
 
     /// Handles a NOTIFY, and returns whether it came from the address of one of the primaries.
     ///
-    /// It need not be signed, because it only triggers a SOA query (RFC 1996 §3.11), which is.
+    /// It need not be signed, because it only triggers a SOA query (RFC 1996 §3.11), and that query
+    /// is signed.
     pub fn notified(&self, apex: &Name, from: IpAddr) -> bool {
         let is_primary = |primary: &Primary| primary.server.ip() == from;
         let zone = self.zones.iter().find(|(own, _)| own == apex);
@@ -358,12 +359,12 @@ impl<'c> Upkeep<'c> {
         let failing = refresh
             .others
             .map(|error| problems::primary_fails(apex, &error));
-        let has_problem = failing.is_some();
+        let has_failing_primary = failing.is_some();
         reporter.replace(problems::ZONE_MISSING, None);
         reporter.replace(problems::ZONE_STALE, None);
         reporter.replace(problems::PRIMARY_FAILS, failing);
         self.store().await;
-        if has_problem || self.is_unsaved && self.all.store.is_some() {
+        if has_failing_primary || self.is_unsaved && self.all.store.is_some() {
             self.schedule.check_again_soon(now());
         }
     }

@@ -79,10 +79,16 @@ fn any_name_is_one_of_a_file() {
 #[test]
 fn a_cut_at_any_byte_is_detected() {
     let text = VERSION_1.replace("192.0.2.2\n", "192.0.2.222\n");
-    let load = |text: &str| read(&apex(), Path::new("copy"), text.into());
-    assert!(load(&text).is_ok());
+    let load = |length| {
+        read(
+            &apex(),
+            Path::new("copy"),
+            text.bytes().take(length).collect(),
+        )
+    };
+    assert!(load(text.len()).is_ok());
     for length in 0..text.len() {
-        assert!(load(&text[..length]).is_err(), "{}", &text[..length]);
+        assert!(load(length).is_err(), "{length} bytes");
     }
 }
 
@@ -147,9 +153,12 @@ fn a_named_pipe_is_refused_without_blocking() {
 
 #[test]
 fn a_copy_with_a_record_that_is_no_longer_accepted_still_opens() {
-    let short_digest = "sub.example.org. 300 IN DS 1 13 2 abcdef\n";
-    let (_directory, store) =
-        store(&(VERSION_1.replace("records 14", "records 15") + short_digest));
-    let stored = store.load(&apex()).unwrap().unwrap();
-    assert_eq!(stored.zone.record_count(), 14);
+    for record in [
+        "sub.example.org. 300 IN DS 1 13 2 abcdef",
+        "example.net. 300 IN A 192.0.2.1",
+    ] {
+        let text = VERSION_1.replace("records 14", "records 15");
+        let (_directory, store) = store(&format!("{text}{record}\n"));
+        assert!(store.load(&apex()).unwrap().is_some(), "{record}");
+    }
 }

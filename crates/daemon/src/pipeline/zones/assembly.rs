@@ -138,8 +138,10 @@ impl Assembly {
         serial: Option<u32>,
     ) -> bool {
         let is_ahead = self.numbers.secondary_answered(server, apex, serial);
-        let zone = self.zones.get_mut(apex).filter(|_| is_ahead);
-        zone.map(|zone| zone.has_changed = true).is_some()
+        if let Some(zone) = self.zones.get_mut(apex) {
+            zone.has_changed |= is_ahead;
+        }
+        is_ahead
     }
 
     /// Gives a new version to the zones whose serial is to catch up with the clock.
