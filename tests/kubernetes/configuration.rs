@@ -56,12 +56,7 @@ fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
         ("target 192.0.2.300", "3:8", "write an IP address", 1),
         ("address_hold 25h", "3:14", "0s to 24h", 1),
         ("nodeAddressType x", "3:17", "InternalIP or", 1),
-        (
-            "service_types NodePrt",
-            "3:15",
-            "did you mean 'NodePort'",
-            1,
-        ),
+        ("service_types NodePrt", "3:15", "ClusterIP NodePort", 1),
         ("annotation_prefix example.org", "3:19", "and a slash", 1),
         ("publish_only", "2:1", "add 'publish'", 0),
         ("", "2:1", "not in a cluster", 0),

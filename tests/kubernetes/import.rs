@@ -226,6 +226,28 @@ fn a_filter_that_is_not_translated_leaves_the_publisher_in_a_dry_run() -> anyhow
 }
 
 #[test]
+fn the_environment_gives_flags_only_without_a_file() -> anyhow::Result<()> {
+    for (arguments, is_read) in [(WEBHOOK, true), ("-", false)] {
+        let mut command = Command::new("env");
+        command
+            .args([
+                "EXTERNAL_DNS_NAMESPACE=prod",
+                BINARY,
+                "import",
+                "external-dns",
+            ])
+            .args(arguments.split(' '));
+        let imported = finish(command, "provider: webhook")?;
+        imported.ensure_code(0)?;
+        ensure!(
+            has_line(&imported, "namespaces prod") == is_read,
+            "{imported:?}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn instances_with_different_ownership_records_get_different_owners() -> anyhow::Result<()> {
     let long = "x".repeat(50);
     let mut owners = BTreeSet::new();

@@ -6,6 +6,7 @@ use portolan_testkit::kubernetes::objects::{Edit as _, gateway, object, route};
 use serde_json::{Value, json};
 
 use super::site::{A1, A2, ALL, BOTH, Server, api, directive, start};
+use crate::publish::mock::Mock;
 
 #[test]
 fn c25_each_reference_has_the_namespace_of_the_route_by_default() -> anyhow::Result<()> {
@@ -266,7 +267,12 @@ fn a_verdict_about_the_whole_gateway_counts_for_the_listeners_that_admit_the_rou
     // A role from before Namespaces were read loses no name.
     let forbidding = api(&objects)?;
     forbidding.fail("Namespace", Fault::Status(403));
-    let server = Server::ready(&forbidding, &directive(""))?;
-    server.is("a.lan", A1)?;
-    server.is("a.pub", A1)
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let directives = directive("") + &directive("publish_only") + &mock.directive("webhook", "");
+    let server = Server::ready(&forbidding, &directives)?;
+    server.is("a.pub", A1)?;
+    mock.await_values("webhook", "a.lan", "A 192.0.2.1")?;
+    server.tells("status", &["forbids listing Namespace"])
 }

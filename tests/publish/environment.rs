@@ -2,6 +2,7 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::Launch;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
@@ -151,6 +152,9 @@ fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
 fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -> anyhow::Result<()>
 {
     let engine = FakeEngine::apart()?;
+    // A container that is found at the start is logged at DEBUG.
+    let web = FakeContainer::new("a", "joyride.host.name", "web.example.org");
+    engine.control().run(web);
     let corefile = COREFILE.replace(
         " bind",
         " health 127.0.0.1:@health {\n lameduck 1h\n }\n bind",
@@ -174,7 +178,7 @@ fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -
             .env("EXTERNAL_DNS_SKIP_PREFLIGHT", "true")
             .start()?;
         process.wait_for_line("reconciliation failed")?;
-        wait_for(|| http::get(ports.health, "/health").ok()).context("no response")?;
+        ports.await_address("web.example.org", [192, 0, 2, 5])?;
         process.signal(Signal::SIGTERM)?;
         ensure!(process.wait()?.success());
         let log = process.lines().join("\n");
@@ -187,25 +191,6 @@ fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -
         );
         ensure!(!log.contains("is not known"), "{log}");
     }
-    Ok(())
-}
-
-#[test]
-fn an_invalid_log_level_or_shutdown_timeout_is_only_a_warning() -> anyhow::Result<()> {
-    let variables = [
-        ("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1"),
-        ("EXTERNAL_DNS_RFC2136_ZONE", "example.org"),
-        ("EXTERNAL_DNS_LOG_LEVEL", "loud"),
-        ("EXTERNAL_DNS_SHUTDOWN_TIMEOUT", "30"),
-    ];
-    let mut command = std::process::Command::new(BINARY);
-    let output = command.arg("check").env_clear().envs(variables).output()?;
-    let said = String::from_utf8(output.stderr)?;
-    ensure!(output.status.success(), "{said}");
-    ensure!(
-        said.contains("LOG_LEVEL is invalid") && said.contains("TIMEOUT is invalid"),
-        "{said}"
-    );
     Ok(())
 }
 

@@ -38,6 +38,8 @@ pub(crate) fn import(args: &ExternalDnsArgs) -> anyhow::Result<String> {
         read(file)
             .and_then(|text| manifest::read(&text, &mut flags, &mut draft))
             .with_context(|| file.clone())?;
+    } else {
+        flags.inherit_environment();
     }
     flags.add_arguments(arguments)?;
     flags.add_flags_from_variables();

@@ -293,10 +293,10 @@ fn service_type(token: &Token, words: &Words<'_>) -> Result<&'static str, Config
         .into_iter()
         .find(|it| it.eq_ignore_ascii_case(word));
     known.ok_or_else(|| {
-        let (nearest, all) = (suggestion(word, SERVICE_TYPES), SERVICE_TYPES.join(" "));
+        let all = SERVICE_TYPES.join(" ");
         words.error_at(
             token,
-            format!("unknown Service type '{word}'{nearest}: write any of {all}"),
+            format!("unknown Service type '{word}': write any of {all}"),
         )
     })
 }

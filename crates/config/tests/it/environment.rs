@@ -3,8 +3,10 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use portolan_config::Config;
+use portolan_config::ReportLevel;
 use portolan_config::ServerBlock;
 
 use crate::support::load_with;
@@ -191,6 +193,31 @@ fn references_of_the_file_are_replaced_before_it_is_read() -> Result<(), String>
             .and_then(|all| all.first())
             .map_or(0, |forward| forward.value.to.len());
         assert_eq!(upstreams, expected, "{text}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_process_variables_of_external_dns_docker_apply_to_a_server_that_publishes()
+-> Result<(), String> {
+    let publishing = ". {\n docker-cluster\n publish webhook {\n owner home\n }\n}";
+    let set = (Some(ReportLevel::Warning), Some(Duration::from_secs(30)));
+    for (text, level, timeout, expected, warnings) in [
+        (publishing, "WARN", "30s", set, 0),
+        (publishing, "", "", (None, None), 0),
+        (publishing, "loud", "30", (None, None), 2),
+        (". {\n whoami\n}", "warn", "30s", (None, None), 0),
+    ] {
+        let variables = [
+            ("EXTERNAL_DNS_LOG_LEVEL", level),
+            ("EXTERNAL_DNS_SHUTDOWN_TIMEOUT", timeout),
+        ];
+        let loaded = load_with(text, &variables)?;
+        assert_eq!(
+            (loaded.config.log_level, loaded.config.shutdown_timeout),
+            expected
+        );
+        assert_eq!(loaded.warnings.len(), warnings, "{:?}", loaded.warnings);
     }
     Ok(())
 }

@@ -9,9 +9,10 @@ use anyhow::{Context as _, bail, ensure};
 pub(super) struct Flags {
     /// The values by name, without dashes. A flag without a value has `None`.
     given: BTreeMap<String, Vec<Option<String>>>,
-    /// The environment of this process, and over it that of the container. A variable whose value
-    /// comes from a Secret or a ConfigMap has `None`.
+    /// The variables of external-dns. One whose value is kept in the cluster has `None`.
     variables: BTreeMap<String, Option<String>>,
+    /// The environment of this process, which supplies the values that the input lacks.
+    environment: BTreeMap<String, String>,
 }
 
 const VARIABLE_PREFIX: &str = "EXTERNAL_DNS_";
@@ -25,11 +26,11 @@ const MAX_VALUE_LENGTH: usize = 4_096;
 
 impl Flags {
     /// Starts without flags, in the environment of this process.
-    pub(super) fn new(environment: Vec<(String, String)>) -> Self {
-        let variables = environment.into_iter();
+    pub(super) fn new(environment: BTreeMap<String, String>) -> Self {
         Self {
             given: BTreeMap::new(),
-            variables: variables.map(|(name, value)| (name, Some(value))).collect(),
+            variables: BTreeMap::new(),
+            environment,
         }
     }
 
@@ -58,12 +59,17 @@ impl Flags {
         Ok(())
     }
 
-    /// Adds a variable of the container. `None` keeps the value that this process has.
+    /// Adds a variable of the container, whose value may not be known.
     pub(super) fn add_variable(&mut self, name: &str, value: Option<&str>) {
-        let known = self.variables.entry(name.to_owned()).or_default();
-        if let Some(value) = value {
-            *known = Some(value.to_owned());
-        }
+        self.variables
+            .insert(name.to_owned(), value.map(str::to_owned));
+    }
+
+    /// Takes the environment of this process for that of external-dns.
+    pub(super) fn inherit_environment(&mut self) {
+        let inherited = self.environment.clone().into_iter();
+        self.variables
+            .extend(inherited.map(|(name, value)| (name, Some(value))));
     }
 
     /// Adds the flags that `EXTERNAL_DNS_*` variables set, unless they are given as flags.
@@ -72,7 +78,7 @@ impl Flags {
             let Some(name) = variable.strip_prefix(VARIABLE_PREFIX) else {
                 continue;
             };
-            let values = match value {
+            let values = match value.as_ref().or_else(|| self.environment.get(variable)) {
                 // The values of a repeatable flag are separated by line breaks.
                 Some(text) => text.lines().map(|line| Some(line.to_owned())).collect(),
                 None => vec![Some(format!("$({variable})"))],
@@ -188,6 +194,7 @@ impl Flags {
                 );
             }
             let value = self.variables.get(name).and_then(Option::as_deref);
+            let value = value.or_else(|| self.environment.get(name).map(String::as_str));
             let value = value.filter(|it| !it.is_empty()).or(default);
             result.push_str(value.with_context(|| {
                 format!("the value of {name} is not known; run '{name}=VALUE portolan import ...'")

@@ -110,9 +110,8 @@ fn add_defaults(
     }
     if values.at("namespaced")?.is_set()? || values.at("watchReleaseNamespace")?.is_set()? {
         let source = values.at("sourceNamespace")?.text();
-        let namespace = source
-            .or(values.at("namespaceOverride")?.text())
-            .or(namespace);
+        let overridden = values.at("namespaceOverride")?.text();
+        let namespace = source.or(overridden).or(namespace);
         // A reference, so that the user is asked for the namespace if no flag gives it.
         flags.add("namespace", namespace.or(Some("${RELEASE_NAMESPACE}")));
     }

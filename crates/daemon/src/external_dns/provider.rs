@@ -78,8 +78,10 @@ fn rfc2136(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
         ));
     }
     if flags.take_switch("rfc2136-use-tls")? {
-        draft.publish.add_flag("tls");
-        draft.files.add("tls", flags.take("tls-ca")?);
+        match flags.take("tls-ca")? {
+            Some(file) => draft.files.add("tls", [file]),
+            None => draft.publish.add_flag("tls"),
+        }
         if flags.take_switch("rfc2136-skip-tls-verify")? {
             draft.note("--rfc2136-skip-tls-verify is not supported: write 'tls CA-FILE'.");
         }

@@ -19,9 +19,8 @@ const SOURCES: [(&str, &str); 9] = [
 ];
 
 /// The flags with one value that a property takes as it is.
-const SINGLE: [(&str, &str); 6] = [
+const SINGLE: [(&str, &str); 5] = [
     ("kubeconfig", "kubeconfig"),
-    ("namespace", "namespaces"),
     ("label-filter", "labels"),
     ("annotation-filter", "annotations"),
     ("gateway-name", "gateways"),
@@ -36,7 +35,8 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
     draft.gateway.add_flag("publish_only");
     draft.gateway.add("resources", &kinds);
     let gateway_namespace = flags.take("gateway-namespace")?;
-    if flags.contains("namespace")
+    let namespace = flags.take("namespace")?;
+    if namespace.is_some()
         && gateway_namespace.is_none()
         && kinds.iter().any(|kind| kind.ends_with("Route"))
     {
@@ -45,6 +45,7 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
              'gateway_namespaces NAMES...' to k8s_gateway.",
         );
     }
+    draft.gateway.add("namespaces", namespace);
     for (flag, property) in SINGLE {
         draft.gateway.add(property, flags.take(flag)?);
     }
