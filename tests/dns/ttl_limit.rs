@@ -7,6 +7,7 @@ use portolan_testkit::client::Client;
 use portolan_testkit::process::{free_port, wait_for};
 use portolan_testkit::upstream::Reply;
 
+use super::server::Server;
 use super::upstream::Upstream;
 use crate::cli::site::Site;
 use crate::console::house::{Engine, member};
@@ -87,6 +88,25 @@ fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Resul
             }
         }
     }
+    Ok(())
+}
+
+#[test]
+fn the_siblings_of_hosts_names_are_limited_only_where_containers_can_appear() -> anyhow::Result<()>
+{
+    let (upstream, engine) = (upstream()?, Engine::start()?);
+    let directives = format!(
+        "hosts {{\n192.0.2.7 nas.example.org\n{PROPERTIES}\n}}\nforward . {}",
+        upstream.addr()
+    );
+    let site = engine.serve_with(PROPERTIES, &directives, &[])?;
+    await_started(&site)?;
+    assert_eq!(
+        ttl(&site.ports.client(), "new.example.org", RecordType::A)?,
+        20
+    );
+    let server = Server::start(&format!(".:PORT {{\n{directives}\n}}"))?;
+    assert_eq!(ttl(&server.udp(), "new.example.org", RecordType::A)?, 1_800);
     Ok(())
 }
 

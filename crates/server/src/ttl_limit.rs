@@ -11,7 +11,8 @@ use crate::LocalLayer;
 /// Returns the largest TTL with which an upstream's response about `qname` may be passed on.
 ///
 /// That is the `negative_ttl` of a layer that recently had the name. A denial is also limited for
-/// the siblings of local names, because people try a name before they start its container.
+/// the siblings of local names, because people try a name before they start its container. A block
+/// that has only `hosts` has no containers, and passes such denials on unchanged.
 #[inline]
 pub(crate) fn ttl_limit(
     layers: &[LocalLayer],
@@ -20,8 +21,10 @@ pub(crate) fn ttl_limit(
     response: &Message,
 ) -> u32 {
     let name = qname.as_wire();
+    let expects_names = || layers.iter().any(|layer| !layer.is_hosts);
     let may_return = |history: &History| {
-        history.was_local(name) || is_denial(response) && history.is_next_to_local(name)
+        history.was_local(name)
+            || is_denial(response) && expects_names() && history.is_next_to_local(name)
     };
     layers
         .iter()
