@@ -1,5 +1,6 @@
 //! `file`, `auto` and `root`: zones, and what they lead to.
 
+mod aliases;
 mod containers;
 
 use std::fs;
@@ -185,9 +186,8 @@ fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() ->
 
 #[test]
 fn a_zone_file_answers_as_in_coredns_but_for_signatures_and_other_names() -> anyhow::Result<()> {
-    let texts = (0..10).map(|n| format!("long TXT {n}{}\n", "t".repeat(199)));
     let services = "svc HTTPS 0 www\nwww HTTPS 1 . alpn=h2\n";
-    let db = format!("{ZONE}{services}{}", texts.collect::<String>());
+    let db = format!("{ZONE}{services}");
     let corefile = ".:PORT {\n file db lan.test\n rewrite name exact a.test www.lan.test\n}\n";
     let server = serve(&db, corefile)?;
     for (name, qtype, dnssec_ok, expected) in [
@@ -210,11 +210,23 @@ fn a_zone_file_answers_as_in_coredns_but_for_signatures_and_other_names() -> any
             .ask(&Query::new(name, qtype).dnssec_ok(dnssec_ok))?;
         assert_eq!(told(&response), expected, "{name} {dnssec_ok}");
     }
-    for (payload, is_whole) in [(4096, true), (1232, false)] {
-        let query = Query::new("long.lan.test", RecordType::TXT).edns(payload);
+    Ok(())
+}
+
+#[test]
+fn only_bufsize_allows_udp_responses_above_1232_bytes() -> anyhow::Result<()> {
+    let texts = (0..10).map(|n| format!("long TXT {n}{}\n", "t".repeat(199)));
+    let corefile = "lan.test:PORT {\n file db\n}\nbig.test:PORT {\n file db\n bufsize 4096\n}\n";
+    let server = serve(&texts.collect::<String>(), corefile)?;
+    for (name, payload, is_whole) in [
+        ("long.lan.test", 4096, false),
+        ("long.big.test", 4096, true),
+        ("long.big.test", 1232, false),
+    ] {
+        let query = Query::new(name, RecordType::TXT).edns(payload);
         let response = server.udp().ask(&query)?;
-        assert_eq!(response.answers.len() == 10, is_whole, "{payload}");
-        assert_eq!(response.metadata.truncation, !is_whole, "{payload}");
+        assert_eq!(response.answers.len() == 10, is_whole, "{name} {payload}");
+        assert_eq!(response.metadata.truncation, !is_whole, "{name} {payload}");
     }
     Ok(())
 }

@@ -26,8 +26,6 @@ pub(crate) struct Lead {
     records: Vec<ReplyRecord>,
     /// Whether the first is this server's own.
     is_authoritative: bool,
-    /// The SOA that a denial gets in place of its own.
-    soa: Option<ReplyRecord>,
 }
 
 // === impl Lead ===
@@ -42,18 +40,6 @@ impl Lead {
                 .filter(|r| r.section == Section::Answer || is_proof(r))
                 .collect(),
             is_authoritative,
-            soa: None,
-        }
-    }
-
-    /// The same for aliases that are followed in this way.
-    pub(crate) fn by(self, way: Way) -> Self {
-        match way {
-            Way::ZoneAlias(soa) => Self {
-                soa: Some(soa),
-                ..self
-            },
-            Way::Alias | Way::Referral => self,
         }
     }
 }
@@ -66,17 +52,6 @@ impl Revert for Lead {
         reply
             .records
             .retain(|r| !is_proof(r) || !self.records.contains(r));
-        let is_denial =
-            |it: &&mut ReplyRecord| it.section == Section::Authority && it.rtype == Rtype::SOA;
-        if let Some((own, other)) = self
-            .soa
-            .as_ref()
-            .zip(reply.records.iter_mut().find(is_denial))
-        {
-            // RFC 2308 §3: neither zone has the denial believed for longer than it says.
-            let ttl = negative_ttl(own).min(negative_ttl(other));
-            *other = ReplyRecord { ttl, ..own.clone() };
-        }
         reply.records.splice(0..0, self.records.iter().cloned());
         // RFC 1035 §4.1.1: AA is about the first name. Nobody has verified its alias.
         let others = Flags::AUTHENTIC_DATA | Flags::AUTHORITATIVE;
@@ -89,17 +64,18 @@ impl Revert for Lead {
     }
 }
 
-/// The lesser of the TTL and MINIMUM of a SOA.
-fn negative_ttl(soa: &ReplyRecord) -> u32 {
-    let minimum = soa.rdata.last_chunk().copied();
-    soa.ttl.min(minimum.map_or(0, u32::from_be_bytes))
+/// Whether a record is an NSEC or NSEC3 beside the answer, or signs one (RFC 4035 §3.1.3.3).
+fn is_proof(record: &ReplyRecord) -> bool {
+    record.section == Section::Authority
+        && matches!(covered_type(record), Rtype::NSEC | Rtype::NSEC3)
 }
 
-/// Whether a record is an NSEC beside the answer, or signs one (RFC 4035 §3.1.3.3).
-fn is_proof(record: &ReplyRecord) -> bool {
-    let signs_one =
-        record.rtype == Rtype::RRSIG && record.rdata.starts_with(&Rtype::NSEC.0.to_be_bytes());
-    record.section == Section::Authority && (record.rtype == Rtype::NSEC || signs_one)
+/// Returns the type of a record, or the type that it signs.
+pub(crate) fn covered_type(record: &ReplyRecord) -> Rtype {
+    match (record.rtype, record.rdata.first_chunk()) {
+        (Rtype::RRSIG, Some(covered)) => Rtype(u16::from_be_bytes(*covered)),
+        (rtype, _) => rtype,
+    }
 }
 
 /// A query as a client would ask it about the name that an alias points to.

@@ -34,7 +34,6 @@ use crate::Transfers;
 use crate::Tsig;
 use crate::View;
 use crate::metrics::BlockMetrics;
-use crate::writer::FRAGMENTED_PAYLOAD;
 use crate::writer::UDP_PAYLOAD;
 
 /// What a server block does with a query, in this order.
@@ -116,12 +115,8 @@ impl Block {
     /// A block of these parts. Whoever adds a part has to say here whether the short
     /// way may pass it by.
     pub fn new(mut parts: BlockParts) -> Self {
-        let largest = match parts.zones.iter().any(|zones| zones.is_like_coredns()) {
-            true => FRAGMENTED_PAYLOAD,
-            false => UDP_PAYLOAD,
-        };
         // A bound that changes nothing does not cost the short way.
-        let has_effect = |guard: &Arc<dyn Guard>| guard.udp_limit().is_none_or(|it| it < largest);
+        let has_effect = |guard: &Arc<dyn Guard>| guard.udp_limit() != Some(UDP_PAYLOAD);
         parts.guards.retain(has_effect);
         let BlockParts {
             view,
@@ -166,7 +161,7 @@ impl Block {
             has_short_way,
             exceptions: first.iter().filter_map(|stage| stage.exception()).collect(),
             turns_addresses,
-            udp_payload: limits.fold(largest, u16::min),
+            udp_payload: limits.min().unwrap_or(UDP_PAYLOAD),
             neighbors: OnceLock::new(),
             access: OnceLock::new(),
             parts,

@@ -36,11 +36,11 @@ mod tests {
     use crate::BlockParts;
 
     #[test]
-    fn only_a_smaller_bound_is_one() {
+    fn only_the_default_size_keeps_the_short_way() {
         for (octets, expected) in [
             (512, (512, false)),
             (1232, (1232, true)),
-            (4096, (1232, true)),
+            (4096, (4096, false)),
         ] {
             let block = Block::new(BlockParts {
                 guards: vec![Arc::new(Bufsize(octets))],

@@ -18,11 +18,13 @@ impl Finisher for Minimal {
         let mut records = response.records();
         let has_answer = records.any(|record| record.section == Section::Answer);
         drop(records);
-        // RFC 4035 §3.1.3.3: an answer from a wildcard does not validate without its NSEC.
+        // RFC 4035 §3.1.3.3: an answer from a wildcard does not validate without its NSEC or
+        // NSEC3 record.
         let has_proof = request.query.dnssec_ok()
-            && response
-                .records()
-                .any(|record| record.section == Section::Authority && record.rtype == Rtype::NSEC);
+            && response.records().any(|record| {
+                record.section == Section::Authority
+                    && matches!(record.rtype, Rtype::NSEC | Rtype::NSEC3)
+            });
         if has_answer && !has_proof && response.rcode() == Rcode::NOERROR {
             response.keep_answers();
         }

@@ -11,7 +11,6 @@ use portolan_proto::Ede;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Reply;
-use portolan_proto::ReplyRecord;
 
 use crate::Request;
 use crate::SigningJob;
@@ -39,11 +38,6 @@ pub trait Stage: fmt::Debug + Send + Sync {
 
     /// Whether it would deny a name with a compact denial (RFC 9824).
     fn denies_compactly(&self, _qname: &Qname) -> bool {
-        false
-    }
-
-    /// Whether it answers from zones [as CoreDNS does](crate::ZoneStage::like_coredns).
-    fn is_like_coredns(&self) -> bool {
         false
     }
 
@@ -85,13 +79,10 @@ pub struct Onward {
 }
 
 /// What leads from one name to another.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     /// The aliases in the response. Any stage may have their target.
     Alias,
-    /// The same on behalf of the zone that has this SOA: upstreams are asked even without RD, and
-    /// a denial is that zone's.
-    ZoneAlias(ReplyRecord),
     /// The delegation in the response: upstreams know what is below it.
     Referral,
 }

@@ -3,6 +3,7 @@
 pub(crate) mod onward;
 mod signatures;
 
+use std::ptr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -159,11 +160,14 @@ impl<'a> Stages<'a> {
                 return done;
             }
         }
-        let is_led_here = self.received.aliases > 0;
         if let Some(resolver) = self.block.resolver()
             && resolver.claims(&query.qname)
-            && (!is_led_here || self.may_use(resolver, &query.qname.to_name()))
         {
+            if self.received.aliases > 0 && !self.may_use(resolver, &query.qname.to_name()) {
+                // Only upstreams know whether the target exists, so the client gets the aliases
+                // alone and follows them itself (RFC 1034 §4.3.1).
+                return Ok(self.empty(out, "forward", Rcode::NOERROR));
+            }
             return self.forward(resolver, out, missed);
         }
         if !internet {
@@ -203,6 +207,7 @@ impl<'a> Stages<'a> {
         out: &mut Vec<u8>,
     ) -> Option<Result<Outcome, Box<Pending>>> {
         let request = self.received.request(self.query);
+        let are_zones = ptr::eq(stages, self.block.zones());
         stages.iter().find_map(|stage| {
             let plugin = stage.plugin();
             match stage.answer(&request) {
@@ -212,7 +217,7 @@ impl<'a> Stages<'a> {
                     if let Some(networks) = self.block.networks() {
                         networks.keep_own(self.received.client.ip(), &mut reply);
                     }
-                    if !self.reverts.is_empty() && stage.is_like_coredns() {
+                    if are_zones && !self.reverts.is_empty() {
                         // Under another name the servers of a zone would tell of a cut that is none.
                         reply
                             .records
@@ -438,7 +443,10 @@ impl<'a> Stages<'a> {
                     let qname = (&target).into();
                     resolver.claims(&qname) && resolver.allows(&qname, self.received.client.ip())
                 });
-                if resolver.is_some() {
+                // RFC 1034 §4.3.1: without RD, the client follows the alias itself. CoreDNS
+                // completes the aliases of `template` regardless.
+                let recurses = query.flags.has(Flags::RECURSION_DESIRED) || plugin == "template";
+                if resolver.is_some() && recurses {
                     let chain = chain.iter().map(|set| set.to_rrset()).collect();
                     return Err(self.pending(plugin, chain, Some(&target)));
                 }

@@ -15,12 +15,9 @@ use portolan_proto::Soa;
 
 use crate::local::LocalLayer;
 
-/// Largest UDP response and largest UDP query this server takes, in octets:
+/// Largest UDP query this server takes, and largest UDP response without `bufsize`, in octets:
 /// what passes every path without fragments (RFC 9715 §3.2).
 pub(crate) const UDP_PAYLOAD: u16 = 1232;
-
-/// Largest UDP response where fragments are allowed (RFC 6891 §6.2.5).
-pub(crate) const FRAGMENTED_PAYLOAD: u16 = 4096;
 
 /// Where the flags stand in a message (RFC 1035 §4.1.1).
 pub(crate) const FLAGS_AT: std::ops::Range<usize> = 2..4;

@@ -45,8 +45,8 @@ pub struct ZoneStage {
     fallthrough: Vec<(Name, Fallthrough)>,
     /// What it takes to sign, if any of the zones is signed here.
     signing: Option<ZoneSigning>,
-    /// Whether it answers [as CoreDNS does](Self::like_coredns).
-    is_like_coredns: bool,
+    /// Whether answers come with the NS records of their zone.
+    adds_name_servers: bool,
 }
 
 /// What it takes to answer from zones that are signed here.
@@ -78,17 +78,15 @@ impl ZoneStage {
             zones,
             fallthrough,
             signing: None,
-            is_like_coredns: false,
+            adds_name_servers: false,
         }
     }
 
-    /// The same for directives that CoreDNS has too, if `is_like_coredns`. Their users are used to
-    /// NS records beside an answer, to [`Way::ZoneAlias`], and to responses as large as a client
-    /// asks for.
+    /// Sets whether answers come with the NS records of their zone, as they do from CoreDNS.
     #[must_use]
-    pub fn like_coredns(self, is_like_coredns: bool) -> Self {
+    pub fn like_coredns(self, adds_name_servers: bool) -> Self {
         Self {
-            is_like_coredns,
+            adds_name_servers,
             ..self
         }
     }
@@ -123,10 +121,6 @@ impl Stage for ZoneStage {
 
     fn turns_addresses(&self) -> bool {
         true
-    }
-
-    fn is_like_coredns(&self) -> bool {
-        self.is_like_coredns
     }
 
     fn denies_compactly(&self, qname: &Qname) -> bool {
@@ -166,18 +160,12 @@ impl Stage for ZoneStage {
         {
             return said;
         }
-        // Who wants signatures would need those of the NS records, and the SOA that has the proofs.
-        let is_like_coredns = self.is_like_coredns && !query.dnssec_ok();
+        // A query with DO would need the signatures of the NS records, too.
+        let adds_name_servers = self.adds_name_servers && !query.dnssec_ok();
         let (target, way) = match end {
-            End::Found if is_like_coredns && reply.rcode == Rcode::NOERROR => {
-                accompany(&mut reply, query, zones.authority(&qname, Rtype::NS));
+            End::Found if adds_name_servers && reply.rcode == Rcode::NOERROR => {
+                accompany(&mut reply, query, zones.name_servers(&qname));
                 return Said::Reply(reply, None);
-            }
-            End::Outside { target }
-                if is_like_coredns
-                    && let Some(soa) = zones.authority(&qname, Rtype::SOA).next() =>
-            {
-                (target, Way::ZoneAlias(soa))
             }
             End::CompactDenial if !query.compact_ok() => {
                 reply.rcode = Rcode::NOERROR;

@@ -159,11 +159,11 @@ impl Zones {
         Some(failed(End::Loop))
     }
 
-    /// The records of a type at the apex of the zone that a name is in, for the authority section.
-    pub fn authority(&self, name: &Name, rtype: Rtype) -> impl Iterator<Item = ReplyRecord> {
+    /// Returns the NS records of the zone that a name is in, for the authority section.
+    pub fn name_servers(&self, name: &Name) -> impl Iterator<Item = ReplyRecord> {
         let found = self
             .at_or_above(name.clone())
-            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, rtype)?)));
+            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, Rtype::NS)?)));
         found.into_iter().flat_map(|(apex, set)| {
             let records = set.rotated(0);
             records.filter_map(|record| to_record(Section::Authority, apex, record))

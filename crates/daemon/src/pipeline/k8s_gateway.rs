@@ -92,10 +92,6 @@ impl Stage for Gateways {
         true
     }
 
-    fn is_like_coredns(&self) -> bool {
-        self.zones.iter().any(|zones| zones.is_like_coredns())
-    }
-
     fn denies_compactly(&self, qname: &Qname) -> bool {
         self.zones.iter().any(|zones| zones.denies_compactly(qname))
     }

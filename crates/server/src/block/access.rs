@@ -8,12 +8,11 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{
-    Flags, Message, Name, Qname, Query, Rcode, Reply, ReplyRecord, Rtype, Section,
-};
+use portolan_proto::{Flags, Message, Name, Qname, Query, Rcode, Reply, Rtype, Section};
 
 use super::{Block, Routes, of_query};
 use crate::Request;
+use crate::aliases::covered_type;
 
 /// The access rules of all server blocks of a listener.
 #[derive(Debug)]
@@ -125,14 +124,6 @@ fn target_of(reply: &Reply, owner: &Name) -> Option<Name> {
         .filter(|it| it.section == Section::Answer);
     let alias = answers.find(|it| it.rtype == Rtype::CNAME && it.owner == *owner)?;
     Name::from_wire(&alias.rdata).ok()
-}
-
-/// Returns the type of a record, or the type that it signs.
-fn covered_type(record: &ReplyRecord) -> Rtype {
-    match (record.rtype, record.rdata.first_chunk()) {
-        (Rtype::RRSIG, Some(covered)) => Rtype(u16::from_be_bytes(*covered)),
-        (rtype, _) => rtype,
-    }
 }
 
 #[cfg(test)]

@@ -9,9 +9,11 @@ use portolan_forward::Asker;
 use portolan_forward::Failure;
 use portolan_forward::Question;
 use portolan_forward::Unfinished;
+use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
+use portolan_proto::Rrset;
 use tokio::time::sleep;
 
 use crate::Block;
@@ -164,6 +166,17 @@ impl Pending {
         };
         let frame = self.frame(query);
         match result {
+            _ if self.leaves_target_to_client(query, &result) => {
+                let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
+                writer::positive(out, query, &frame, &chain, None, 0);
+                let done = Done {
+                    rcode: Rcode::NOERROR,
+                    upstream: None,
+                    error: None,
+                    at,
+                };
+                self.leave(query, done, tallies, out);
+            }
             Ok(mut answer) => {
                 self.limit_ttls(shared, query, &mut answer.message);
                 let (rcode, upstream) = self.answered(query, &frame, answer, out);
@@ -178,6 +191,16 @@ impl Pending {
             }
             Err(failure) => self.failed(query, &frame, &failure, at, out),
         }
+    }
+
+    /// Returns whether the aliases are the whole response: upstreams did not answer about their
+    /// target, and the client did not ask for recursion.
+    fn leaves_target_to_client(&self, query: &Query<'_>, result: &Result<Answer, Failure>) -> bool {
+        let is_answer =
+            |it: &Answer| matches!(it.message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
+        !self.chain.is_empty()
+            && !query.flags.has(Flags::RECURSION_DESIRED)
+            && !result.as_ref().is_ok_and(is_answer)
     }
 
     /// Shortens the TTLs of an upstream's response if its name may soon be local.

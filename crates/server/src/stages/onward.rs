@@ -34,7 +34,6 @@ use crate::outcome::Outcome;
 use crate::pending::Pending;
 use crate::pending::Sent;
 use crate::received::Received;
-use crate::writer::write_flags;
 
 // === impl Stages ===
 
@@ -73,7 +72,7 @@ impl Stages<'_> {
     /// The same, where the last alias of a response points to another name than it says.
     fn redirect(&self, mut onward: Onward) -> Onward {
         let other = match onward.way {
-            Way::Alias | Way::ZoneAlias(_) => redirect(self.reverts, &onward.target),
+            Way::Alias => redirect(self.reverts, &onward.target),
             Way::Referral => None,
         };
         let alias = onward
@@ -111,11 +110,7 @@ impl Stages<'_> {
         if self.received.aliases >= MAX_ALIASES {
             return Ok(self.circle(plugin, out));
         }
-        let mut message = query_about(&target, self.received.message, self.query);
-        if matches!(way, Way::ZoneAlias(_)) {
-            let flags = self.query.flags.0 | Flags::RECURSION_DESIRED;
-            write_flags(&mut message, Flags(flags));
-        }
+        let message = query_about(&target, self.received.message, self.query);
         let received = Received {
             message: &message,
             aliases: self.received.aliases + 1,
@@ -135,7 +130,7 @@ impl Stages<'_> {
                     return Ok(self.write(plugin, &reply, None, out));
                 };
                 let mut whole = Reply::of(&message);
-                Lead::of(reply).by(way).revert(&mut whole);
+                Lead::of(reply).revert(&mut whole);
                 let ede = message.ede().map(|ede| (ede, String::new()));
                 let written = self.write(plugin, &whole, ede, out);
                 Ok(Outcome {
@@ -151,7 +146,7 @@ impl Stages<'_> {
                     Sent {
                         block: Arc::clone(self.block),
                         message: self.received.message.to_vec(),
-                        reverts: vec![Arc::new(Lead::of(reply).by(way))],
+                        reverts: vec![Arc::new(Lead::of(reply))],
                     },
                 ),
             }),

@@ -260,10 +260,6 @@ impl Stage for Telling<dyn Stage> {
         self.inner.turns_addresses()
     }
 
-    fn is_like_coredns(&self) -> bool {
-        self.inner.is_like_coredns()
-    }
-
     fn answer(&self, request: &Request<'_>) -> Said {
         let mut said = self.inner.answer(request);
         // No client waits for this thread, so it signs by itself.

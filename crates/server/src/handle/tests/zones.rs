@@ -1,7 +1,6 @@
 //! Queries about names of zones.
 
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply as UpstreamReply;
 use portolan_zone::Absence;
 use portolan_zone::Source;
 use portolan_zone::Zone;
@@ -242,11 +241,6 @@ async fn what_a_zone_leads_to_is_asked_of_upstreams_for_those_who_may() {
     }
 }
 
-/// The zone `a.test` of a text, as the directives of CoreDNS answer from it.
-fn like_coredns(text: &str) -> Vec<Arc<dyn Stage>> {
-    vec![Arc::new(stage(&[("a.test", text)], &[]).like_coredns(true))]
-}
-
 #[test]
 fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
     let shared = shared(table(&[]));
@@ -254,7 +248,9 @@ fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
     let full = (1..=29).map(|n| format!("full-zone A 192.0.2.{n}\n"));
     let text = format!("www A 192.0.2.1\n{}", full.collect::<String>());
     let routing = routing(BlockParts {
-        zones: like_coredns(&text),
+        zones: vec![Arc::new(
+            stage(&[("a.test", &text)], &[]).like_coredns(true),
+        )],
         ..BlockParts::default()
     });
     for (qname, qtype, expected) in [
@@ -281,41 +277,16 @@ fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
 }
 
 #[test]
-fn only_private_networks_get_responses_that_need_fragments() {
+fn responses_need_fragments_only_with_bufsize_and_in_private_networks() {
     let limit = |guards, client: &str| {
         let parts = BlockParts {
             guards,
-            zones: like_coredns(""),
+            zones: zones(&[("a.test", "")], &[]),
             ..BlockParts::default()
         };
         Block::new(parts).udp_payload(client.parse().unwrap())
     };
-    assert_eq!(limit(vec![], "192.168.1.7"), 4096);
-    assert_eq!(limit(vec![], "203.0.113.7"), 1232);
-    assert_eq!(limit(vec![Arc::new(Bufsize(1232))], "192.168.1.7"), 1232);
+    assert_eq!(limit(vec![], "192.168.1.7"), 1232);
+    assert_eq!(limit(vec![Arc::new(Bufsize(2000))], "192.168.1.7"), 2000);
     assert_eq!(limit(vec![Arc::new(Bufsize(2000))], "2001:db8::7"), 1232);
-}
-
-#[tokio::test]
-async fn a_target_is_looked_up_on_behalf_of_the_zone() {
-    let denying = FakeUpstream::start(|query| UpstreamReply::to(query).soa(7, 7).send());
-    let upstream = denying.await.unwrap();
-    let shared = shared(table(&[]));
-    let routing = routing(BlockParts {
-        zones: like_coredns("out CNAME example.org.\n"),
-        resolver: Some(resolver(&upstream, &["127.0.0.0/8"], true).await),
-        ..BlockParts::default()
-    });
-    let mut message = query("out.a.test", Rtype::A);
-    // Without RD, and the second time from the cache.
-    message[2] = 0;
-    for _ in 0..2 {
-        let (response, _) = respond(&shared, &routing, &message).await;
-        assert_eq!(
-            told(&response),
-            "NOERROR aa, out.a.test. CNAME, auth a.test. SOA"
-        );
-        assert!(!response.flags().has(Flags::RECURSION_DESIRED));
-        assert!(response.records().last().unwrap().ttl <= 7);
-    }
 }

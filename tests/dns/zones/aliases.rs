@@ -1,0 +1,127 @@
+//! Aliases whose targets only upstreams know.
+
+use anyhow::Context as _;
+use hickory_proto::rr::RecordType;
+use portolan_proto::Rcode;
+use portolan_testkit::client::Query;
+use portolan_testkit::upstream::Reply;
+
+use super::{serve, told};
+use crate::console::house::Engine;
+use crate::dns::upstream::Upstream;
+
+const ZONE: &str = "out CNAME gone.example.net.\nmoved DNAME example.net.\n\
+                    in CNAME gone.lan.test.\n";
+
+/// Starts an upstream that denies every name, with a SOA record that allows caching for 2 s.
+fn denying() -> anyhow::Result<Upstream> {
+    Upstream::start(|query| Reply::to(query).rcode(Rcode::NXDOMAIN).soa(2, 2).send())
+}
+
+fn without_rd(name: &str) -> Query {
+    Query::new(name, RecordType::A).recursion_desired(false)
+}
+
+#[test]
+fn a_denial_behind_an_alias_has_the_soa_of_the_target() -> anyhow::Result<()> {
+    let upstream = denying()?;
+    let corefile = format!(
+        ".:PORT {{\nfile db lan.test\nforward . {}\ncache\n}}",
+        upstream.addr()
+    );
+    let server = serve(ZONE, &corefile)?;
+    let soa = |name| -> anyhow::Result<_> {
+        let response = server.udp().query(name, RecordType::A)?;
+        let soa = response.authorities.first().context("no SOA")?;
+        Ok((soa.name.clone(), soa.data.clone()))
+    };
+    // The first query waits for the upstream, and the others are answered from the cache.
+    let behind_aliases = [soa("out.lan.test")?, soa("gone.moved.lan.test")?];
+    let direct = soa("gone.example.net")?;
+    assert_eq!(behind_aliases, [direct.clone(), direct]);
+    Ok(())
+}
+
+#[test]
+fn without_rd_the_aliases_of_a_zone_are_not_followed_upstream() -> anyhow::Result<()> {
+    let upstream = denying()?;
+    let forward = format!("forward . {}", upstream.addr());
+    let hosts = "hosts {\n192.0.2.1 nas.example.net\nfallthrough\n}";
+    let passing = "file db lan.test {\nfallthrough\n}";
+    for (corefile, has_fallthrough) in [
+        (format!(".:PORT {{\nfile db lan.test\n{forward}\n}}"), false),
+        (
+            format!(".:PORT {{\n{passing}\n{hosts}\n{forward}\n}}"),
+            true,
+        ),
+        (
+            format!("lan.test:PORT {{\nfile db\n}}\n.:PORT {{\n{hosts}\n{forward}\n}}"),
+            false,
+        ),
+    ] {
+        let server = serve(ZONE, &corefile)?;
+        let ask = |name| server.udp().ask(&without_rd(name));
+        assert_eq!(
+            told(&ask("out.lan.test")?),
+            "NoError aa, CNAME, , ",
+            "{corefile}"
+        );
+        assert_eq!(ask("gone.moved.lan.test")?.answers.len(), 2, "{corefile}");
+        let expected = match has_fallthrough {
+            true => "NoError aa, CNAME, , ",
+            false => "NXDomain aa, CNAME, SOA, ",
+        };
+        assert_eq!(told(&ask("in.lan.test")?), expected, "{corefile}");
+    }
+    assert_eq!(asked_about_gone(&upstream), 0);
+    Ok(())
+}
+
+#[test]
+fn without_rd_the_alias_of_a_container_is_not_followed_upstream() -> anyhow::Result<()> {
+    let (upstream, engine) = (denying()?, Engine::start()?);
+    let target = ("portolan.target", "gone.example.net");
+    engine.run_with(
+        "alias",
+        &[("joyride.host.name", "alias.example.org"), target],
+    );
+    engine.run("web", "web.example.org");
+    let site = engine.serve_with(
+        "fallthrough",
+        &format!("forward . {}", upstream.addr()),
+        &[],
+    )?;
+    site.ports
+        .await_address("web.example.org", [192, 0, 2, 10])?;
+    let response = site.ports.client().ask(&without_rd("alias.example.org"))?;
+    assert_eq!(told(&response), "NoError aa, CNAME, , ");
+    assert_eq!(asked_about_gone(&upstream), 0);
+    let response = site
+        .ports
+        .client()
+        .query("alias.example.org", RecordType::A)?;
+    assert_eq!(told(&response), "NXDomain aa, CNAME, SOA, ");
+    assert_eq!(asked_about_gone(&upstream), 1);
+    Ok(())
+}
+
+#[test]
+fn without_rd_the_alias_of_a_template_survives_a_refusing_upstream() -> anyhow::Result<()> {
+    let upstream = Upstream::start(|query| Reply::to(query).rcode(Rcode::REFUSED).send())?;
+    let corefile = format!(
+        ".:PORT {{\ntemplate IN A old.test {{\nanswer \"old.test 60 CNAME gone.example.net\"\n}}\n\
+         forward . {}\n}}",
+        upstream.addr()
+    );
+    let server = serve("", &corefile)?;
+    let response = server.udp().ask(&without_rd("old.test"))?;
+    assert_eq!(told(&response), "NoError aa, CNAME, , ");
+    Ok(())
+}
+
+/// Counts the queries for targets, as opposed to health checks.
+fn asked_about_gone(upstream: &Upstream) -> usize {
+    let asked = upstream.asked();
+    let names = asked.iter().map(|it| it.qname.to_string());
+    names.filter(|name| name.starts_with("gone.")).count()
+}
