@@ -12,7 +12,6 @@ use smallvec::SmallVec;
 use crate::fields;
 use crate::key::Key;
 use crate::master::Doubt;
-use crate::master::Fault;
 use crate::master::Mistake;
 use crate::master::Record;
 use crate::master::Records;
@@ -28,22 +27,12 @@ pub(crate) fn nodes(apex: &Name, records: &mut Records) -> Result<Vec<Arc<Node>>
     let nodes: Vec<Arc<Node>> = nodes.collect();
     let top = nodes.first().filter(|node| node.key.octets().is_empty());
     let Some(top) = top.filter(|node| node.has(Rtype::SOA)) else {
-        return Err(Mistake {
-            file: records.files.first().cloned().unwrap_or_default(),
-            place: None,
-            fault: Fault::NoSoa(apex.clone()),
-        });
-    };
-    // A warning about the whole zone points to a record of the apex.
-    let place_of = |rtype| {
-        let mut at_apex = keyed.iter().take_while(|(key, _)| key.octets().is_empty());
-        at_apex.find_map(|(_, record)| (record.rtype == rtype).then_some(record.place))
+        return Err(records.missing_soa(apex));
     };
     if !top.has(Rtype::NS) {
-        records.warn(place_of(Rtype::SOA), Doubt::NoNs);
-    }
-    if top.has(Rtype::NSEC3PARAM) {
-        records.warn(place_of(Rtype::NSEC3PARAM), Doubt::HashedDenial);
+        // A warning about the whole zone points to its SOA record.
+        let soa = keyed.iter().find(|(_, record)| record.rtype == Rtype::SOA);
+        records.warn(soa.map(|(_, record)| record.place), Doubt::NoNs);
     }
     Ok(nodes)
 }

@@ -24,6 +24,8 @@ pub(crate) enum Field {
     Algorithm,
     /// The kind of a certificate.
     Certificate,
+    /// The scheme of a DSYNC record.
+    Scheme,
     /// A domain name, uncompressed.
     Name,
     /// An IPv4 address.
@@ -98,8 +100,8 @@ pub(crate) fn fields(rtype: Rtype) -> Option<&'static [Field]> {
         26 => &[F::Short, F::Name, F::Name],
         27 => &[F::Text, F::Text, F::Text],
         28 => &[F::V6],
-        // NSAP LOC APL IPSECKEY HIP AMTRELAY
-        22 | 29 | 42 | 45 | 55 | 260 => &[F::Special],
+        // WKS NSAP LOC NXT ATMA A6 SINK APL IPSECKEY HIP DOA AMTRELAY
+        11 | 22 | 29 | 30 | 34 | 38 | 40 | 42 | 45 | 55 | 259 | 260 => &[F::Special],
         // EID NIMLOC
         31 | 32 => &[F::Hex],
         33 => &[F::Short, F::Short, F::Short, F::Name],
@@ -109,8 +111,8 @@ pub(crate) fn fields(rtype: Rtype) -> Option<&'static [Field]> {
         43 | 59 | 32768 | 32769 => &[F::Short, F::Algorithm, F::Byte, F::Hex],
         44 => &[F::Byte, F::Byte, F::Hex],
         47 => &[F::Name, F::Types],
-        // DHCID OPENPGPKEY
-        49 | 61 => &[F::Base64],
+        // DHCID OPENPGPKEY HHIT BRID
+        49 | 61 | 67 | 68 => &[F::Base64],
         50 => &[F::Byte, F::Byte, F::Short, F::Salt, F::Hash, F::Types],
         51 => &[F::Byte, F::Byte, F::Short, F::Salt],
         // TLSA SMIMEA
@@ -119,6 +121,8 @@ pub(crate) fn fields(rtype: Rtype) -> Option<&'static [Field]> {
         63 => &[F::Long, F::Byte, F::Byte, F::Hex],
         // SVCB HTTPS
         64 | 65 => &[F::Short, F::Name, F::Parameters],
+        // DSYNC
+        66 => &[F::Rtype, F::Scheme, F::Short, F::Name],
         // NID L64
         104 | 106 => &[F::Short, F::Digits(8)],
         105 => &[F::Short, F::V4],
@@ -182,7 +186,7 @@ pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (Field, 
 /// What follows a field that octets begin with; `None` if they do not.
 fn after(field: Field, octets: &[u8]) -> Option<&[u8]> {
     match field {
-        Field::Byte | Field::Algorithm => octets.get(1..),
+        Field::Byte | Field::Algorithm | Field::Scheme => octets.get(1..),
         Field::Short | Field::Rtype | Field::Certificate => octets.get(2..),
         Field::Long | Field::Time | Field::Date | Field::V4 => octets.get(4..),
         Field::V6 => octets.get(16..),

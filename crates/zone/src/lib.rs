@@ -13,6 +13,7 @@ mod absence;
 mod answer;
 mod build;
 mod difference;
+mod digest;
 pub mod disk;
 pub mod dnssec;
 mod fields;

@@ -11,8 +11,10 @@ mod fault;
 mod generate;
 mod mnemonic;
 mod name;
+mod rare;
 mod service;
 pub(crate) mod single;
+mod soa;
 mod special;
 pub(crate) mod time;
 
@@ -33,6 +35,7 @@ pub(crate) use fault::Place;
 pub use fault::Warning;
 use mnemonic::class_of;
 
+use crate::digest;
 use crate::fields;
 
 /// A file as it is on disk.
@@ -72,6 +75,10 @@ pub(crate) struct Records {
     pub(crate) files: Vec<Arc<str>>,
     /// What is left out or changed; the first [`MAX_WARNINGS`].
     pub(crate) warnings: Vec<Warning>,
+    /// The place of the first SOA record that was moved to the apex.
+    moved_soa: Option<(u16, u32)>,
+    /// The owner and the place of the first SOA record that belongs to another name.
+    foreign_soa: Option<(Name, (u16, u32))>,
 }
 
 /// Reads the files of one zone.
@@ -133,6 +140,7 @@ pub(crate) fn read(
         depth: 0,
     };
     reader.file(source, scope)?;
+    reader.found.prefer_proper_soa(apex);
     Ok(reader.found)
 }
 
@@ -154,21 +162,18 @@ pub(crate) fn taken(
             Fault::NoData(rtype)
         } else if found.records.len() >= MAX_RECORDS {
             Fault::TooManyRecords(MAX_RECORDS)
-        } else if !is_sound(rtype, &rdata) {
+        } else if !is_well_formed(rtype, &rdata) {
             Fault::Unsound(rtype)
         } else {
-            if owner.is_within(apex) {
-                found.records.push(Record {
-                    owner,
-                    rtype,
-                    // RFC 2181 §8: a TTL with the top bit set is zero.
-                    ttl: if ttl > 0x7fff_ffff { 0 } else { ttl },
-                    rdata: rdata.into(),
-                    place: NOWHERE,
-                });
-            } else {
-                found.warn(None, Doubt::OutOfZone(owner, apex.clone()));
-            }
+            let record = Record {
+                owner,
+                rtype,
+                // RFC 2181 §8: a TTL with the top bit set is zero.
+                ttl: if ttl > 0x7fff_ffff { 0 } else { ttl },
+                rdata: rdata.into(),
+                place: NOWHERE,
+            };
+            found.add(apex, record);
             continue;
         };
         return Err(Mistake {
@@ -182,12 +187,28 @@ pub(crate) fn taken(
 
 /// Whether octets can be a record of a type.
 pub(crate) fn is_sound(rtype: Rtype, rdata: &[u8]) -> bool {
-    !is_meta(rtype) && rdata.len() <= usize::from(u16::MAX) && fields::is_sound(rtype, rdata)
+    !is_meta(rtype) && is_well_formed(rtype, rdata) && digest::check(rtype, rdata).is_ok()
+}
+
+fn is_well_formed(rtype: Rtype, rdata: &[u8]) -> bool {
+    rdata.len() <= usize::from(u16::MAX) && fields::is_sound(rtype, rdata)
 }
 
 // === impl Records ===
 
 impl Records {
+    /// Adds a record to the zone `apex`, or warns that it is left out.
+    fn add(&mut self, apex: &Name, record: Record) {
+        let doubt = if !record.owner.is_within(apex) {
+            Doubt::OutOfZone(record.owner, apex.clone())
+        } else if let Err(length) = digest::check(record.rtype, &record.rdata) {
+            Doubt::DigestLength(record.owner, record.rtype, length.found, length.expected)
+        } else {
+            return self.records.push(record);
+        };
+        self.warn(Some(record.place), doubt);
+    }
+
     /// Notes what looks like a mistake.
     pub(crate) fn warn(&mut self, place: Option<(u16, u32)>, doubt: Doubt) {
         if self.warnings.len() < MAX_WARNINGS {
@@ -299,16 +320,17 @@ impl Reader<'_, '_> {
     fn record(&mut self, entry: &Entry<'_>, scope: &mut Scope) -> Result<(), Wrong> {
         let mut tokens = &*entry.tokens;
         let start = tokens.first().map_or(Place { line: 0, at: 0 }, |t| t.place);
+        let place = (scope.file, start.line);
+        let mut written_owner = None;
         if !entry.is_indented
             && let Some((owner, rest)) = tokens.split_first()
         {
             let wire = absolute(owner, scope)?;
-            self.doubt_final_dot(owner, &wire, scope);
             let name = Name::from_wire(&wire);
             scope.owner = Some(name.map_err(|_| (start, Fault::BadName("it is too long")))?);
-            tokens = rest;
+            (written_owner, tokens) = (Some(owner), rest);
         }
-        let owner = scope.owner.clone().ok_or((start, Fault::NoOwner))?;
+        let mut owner = scope.owner.clone().ok_or((start, Fault::NoOwner))?;
         self.count += 1;
         if self.count > MAX_RECORDS {
             return Err((start, Fault::TooManyRecords(MAX_RECORDS)));
@@ -319,25 +341,43 @@ impl Reader<'_, '_> {
         if is_meta(rtype) {
             return Err((token.place, Fault::NoData(rtype)));
         }
-        let rdata = cursor::Data::read(rtype, rest, &scope.origin, token.place)?;
+        let mut origin = &*scope.origin;
+        match written_owner {
+            Some(written) if rtype == Rtype::SOA && soa::means_apex(written, &owner, self.apex) => {
+                self.found
+                    .warn(Some(place), Doubt::MovedSoa(self.apex.clone()));
+                self.found.moved_soa.get_or_insert(place);
+                owner = self.apex.clone();
+                scope.owner = Some(owner.clone());
+                // Names of several labels in the data lack their final dot as well.
+                if rest.iter().take(2).all(|name| name.text.contains(&b'.')) {
+                    origin = name::ROOT;
+                }
+            }
+            Some(written) => self.doubt_final_dot(written, owner.as_wire(), scope),
+            None => {}
+        }
+        if rtype == Rtype::SOA && owner != *self.apex {
+            self.found.foreign_soa.get_or_insert((owner.clone(), place));
+        }
+        if entry.has_doubled_quotes {
+            self.found.warn(Some(place), Doubt::DoubledQuotes);
+        }
+        let rdata = cursor::Data::read(rtype, rest, origin, token.place)?;
         if let (Rtype::CNAME | Rtype::NS | Rtype::MX | Rtype::SRV, Some(target)) =
             (rtype, rest.last())
         {
             self.doubt_final_dot(target, &rdata, scope);
         }
         let ttl = self.effective_ttl(ttl, rtype, &rdata);
-        if !owner.is_within(self.apex) {
-            let doubt = Doubt::OutOfZone(owner, self.apex.clone());
-            self.found.warn(Some((scope.file, start.line)), doubt);
-            return Ok(());
-        }
-        self.found.records.push(Record {
+        let record = Record {
             owner,
             rtype,
             ttl,
             rdata: rdata.into(),
-            place: (scope.file, start.line),
-        });
+            place,
+        };
+        self.found.add(self.apex, record);
         Ok(())
     }
 

@@ -85,7 +85,7 @@ pub(crate) fn name(wire: &[u8]) -> String {
 /// The text of a part that has no exact one.
 fn readable_word(field: Field, part: &[u8]) -> Option<String> {
     Some(match field {
-        Field::Algorithm | Field::Certificate => number(part).to_string(),
+        Field::Algorithm | Field::Certificate | Field::Scheme => number(part).to_string(),
         Field::Rtype => Rtype(u16::from_be_bytes(part.try_into().ok()?)).to_string(),
         Field::Date => {
             let time = UNIX_EPOCH + Duration::from_secs(number(part));

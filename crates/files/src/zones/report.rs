@@ -189,7 +189,12 @@ impl Report {
 fn is_served_anyway(warning: &Warning) -> bool {
     matches!(
         warning.doubt,
-        Doubt::NoNs | Doubt::AliasAtApex(_) | Doubt::OtherTtl(..) | Doubt::LongTtl
+        Doubt::NoNs
+            | Doubt::AliasAtApex(_)
+            | Doubt::OtherTtl(..)
+            | Doubt::LongTtl
+            | Doubt::MovedSoa(_)
+            | Doubt::DoubledQuotes
     )
 }
 

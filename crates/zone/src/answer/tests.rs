@@ -216,7 +216,7 @@ fn an_alias_at_the_apex_leaves_soa_and_ns() {
 fn below_a_cut_others_answer() {
     let zone = zone(&format!(
         "{TOP}sub NS ns.sub\nsub NS ns.other\nsub NS ns\nns.sub A 192.0.2.2\nns.sub AAAA 2001:db8::2\n\
-         other NS ns.other\nns.other A 192.0.2.3\nsub DS 1 13 2 00\nto-sub CNAME www.sub\nmail MX 1 ns.sub\n"
+         other NS ns.other\nns.other A 192.0.2.3\nsub DS 1 13 200 00\nto-sub CNAME www.sub\nmail MX 1 ns.sub\n"
     ));
     let referral = "!sub:NS !sub:NS !sub:NS +ns.sub:A +ns.sub:AAAA +ns.other:A +ns:A";
     for name in ["sub", "ns.sub", "a.b.sub"] {
@@ -319,7 +319,7 @@ fn a_zone_that_is_signed_proves_what_it_says() {
         format!("{owner} RRSIG {rtype} 13 2 300 20300101000000 20200101000000 1 @ AAAA\n")
     };
     let mut text = format!(
-        "{TOP}*.w A 192.0.2.2\nsub NS ns.sub\nns.sub A 192.0.2.3\nsafe NS ns.sub\nsafe DS 1 13 2 00\n\
+        "{TOP}*.w A 192.0.2.2\nsub NS ns.sub\nns.sub A 192.0.2.3\nsafe NS ns.sub\nsafe DS 1 13 200 00\n\
          @ NSEC ns NS SOA RRSIG NSEC\nns NSEC safe A RRSIG NSEC\nsafe NSEC sub NS DS RRSIG NSEC\n\
          sub NSEC *.w NS RRSIG NSEC\n*.w NSEC @ A RRSIG NSEC\n"
     );

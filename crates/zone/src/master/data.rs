@@ -16,6 +16,7 @@ use super::entry::shown;
 use super::mnemonic::algorithm;
 use super::mnemonic::certificate;
 use super::mnemonic::rtype_of;
+use super::mnemonic::scheme;
 use super::name::unescape;
 use super::service;
 use super::special;
@@ -103,6 +104,10 @@ impl<'e, 't> Data<'e, 't> {
             Field::Certificate => {
                 let kind = self.word("the type of a certificate", certificate)?;
                 self.out.extend_from_slice(&kind.to_be_bytes());
+            }
+            Field::Scheme => {
+                let scheme = self.word("NOTIFY or the number of a scheme", scheme)?;
+                self.out.push(scheme);
             }
             Field::Name => self.name()?,
             Field::V4 => {

@@ -34,6 +34,8 @@ pub(crate) struct Entry<'t> {
     /// Whether white space comes before the first word: the owner is that of the
     /// record before.
     pub(crate) is_indented: bool,
+    /// Whether a text is written as `""text""`, as in some of Cloudflare's exports.
+    pub(crate) has_doubled_quotes: bool,
     /// The words; at least one.
     pub(crate) tokens: Vec<Token<'t>>,
 }
@@ -90,6 +92,7 @@ impl<'t> Entries<'t> {
     /// Reads the next entry; `false` at the end.
     pub(crate) fn next(&mut self, entry: &mut Entry<'t>) -> Result<bool, (Place, Fault)> {
         entry.tokens.clear();
+        entry.has_doubled_quotes = false;
         let mut open = Vec::new();
         let mut is_joined = false;
         self.begin_line(entry);
@@ -122,7 +125,11 @@ impl<'t> Entries<'t> {
                         is_joined = false;
                         continue;
                     }
+                    let is_doubled = !is_joined && has_doubled_quotes(self.rest());
+                    entry.has_doubled_quotes |= is_doubled;
+                    self.at += usize::from(is_doubled);
                     let token = self.token(place, is_joined)?;
+                    self.at += usize::from(is_doubled);
                     entry.tokens.push(token);
                     is_joined = true;
                     continue;
@@ -186,6 +193,15 @@ fn quoted(rest: &[u8]) -> Option<(&[u8], usize)> {
         }
     }
     None
+}
+
+/// Returns whether `rest` begins with `""text""`, as opposed to an empty text.
+fn has_doubled_quotes(rest: &[u8]) -> bool {
+    let [b'"', inner @ ..] = rest else {
+        return false;
+    };
+    let starts_with_word = matches!(inner, [b'"', text @ ..] if !word(text).is_empty());
+    starts_with_word && quoted(inner).is_some_and(|(_, length)| inner.get(length) == Some(&b'"'))
 }
 
 /// The text in quotes as text processors write them, and its length with them.

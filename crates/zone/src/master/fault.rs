@@ -6,6 +6,8 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
+use super::mnemonic::type_name;
+
 /// Where something stands in a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
@@ -64,7 +66,7 @@ pub enum Fault {
     #[error("expected a type of record such as A or CNAME behind the name")]
     NoType,
     /// The type is known by its number only.
-    #[error("the data of {0} can be given in octets only: write '\\# LENGTH HEXADECIMAL'")]
+    #[error("{} records have no text form: write '\\# LENGTH HEXADECIMAL'", type_name(*.0))]
     UnknownForm(Rtype),
     /// Types that no zone holds.
     #[error("{0} is for messages, not for zones: leave the record out")]
@@ -76,7 +78,7 @@ pub enum Fault {
     #[error("the data should have {0} octets and has {1}: correct the number")]
     OtherLength(usize, usize),
     /// Data in octets is none of its type.
-    #[error("these octets are no data of type {0}")]
+    #[error("these octets are no data of type {}", type_name(*.0))]
     Unsound(Rtype),
     /// A character string has more than 255 octets.
     #[error("a text here has 255 octets at most")]
@@ -117,6 +119,12 @@ pub enum Fault {
     /// There is no SOA.
     #[error("the zone {0} has no SOA record: write '@ SOA ns1 hostmaster 1 3600 600 604800 300'")]
     NoSoa(Name),
+    /// The SOA record has another owner, given as text, than the apex.
+    #[error(
+        "the zone {0} has no SOA record, because this one is for {1}: write '@' as its name, or \
+         correct the zone in the configuration"
+    )]
+    ForeignSoa(Name, String),
     /// A file of a key cannot be used.
     #[error("{0}")]
     BadKey(String),
@@ -147,12 +155,22 @@ pub enum Doubt {
     /// Something stands beside an alias.
     #[error("{0} is an alias: its {1} record is left out")]
     BesideAlias(Name, Rtype),
-    /// The zone was signed with NSEC3, for which no proofs are made.
+    /// The SOA record is evidently meant for the apex, but is written with another owner.
     #[error(
-        "the zone is signed with NSEC3: those who validate will not believe that a name does not \
-         exist; sign it with NSEC"
+        "the owner of the SOA record is not the zone's full name, and is read as {0}: write that \
+         name, with its final dot"
     )]
-    HashedDenial,
+    MovedSoa(Name),
+    /// A text is enclosed in two pairs of quotes.
+    #[error("a text has doubled quotes, which are read as single ones: remove one pair")]
+    DoubledQuotes,
+    /// A digest has the first length in bytes, but its algorithm requires the second.
+    #[error(
+        "the digest in the {rtype} record of {0} has {2} bytes, but its algorithm requires {3}: \
+         the record is left out; copy the whole digest again",
+        rtype = type_name(*.1)
+    )]
+    DigestLength(Name, Rtype, usize, usize),
     /// The apex is an alias, beside its SOA.
     #[error("the apex {0} is an alias beside its other records: other servers will not take it")]
     AliasAtApex(Name),

@@ -11,6 +11,12 @@ pub(super) fn rtype_of(text: &str) -> Option<Rtype> {
     text.parse().ok().or_else(rare)
 }
 
+/// Returns the name of a type as it is written in zone files.
+pub(super) fn type_name(rtype: Rtype) -> String {
+    let rare = RARE_TYPES.iter().find(|(_, number)| *number == rtype.0);
+    rare.map_or_else(|| rtype.to_string(), |(name, _)| (*name).to_owned())
+}
+
 /// The class of records that a mnemonic stands for.
 pub(super) fn class_of(text: &str) -> Option<Class> {
     let class = text.parse().ok()?;
@@ -25,6 +31,21 @@ pub(super) fn algorithm(text: &str) -> Option<u8> {
 /// The number of a type of certificates.
 pub(super) fn certificate(text: &str) -> Option<u16> {
     look_up(&CERTIFICATES, text).or_else(|| time::number(text))
+}
+
+/// Returns the number of a scheme of DSYNC (RFC 9859 §2.2).
+pub(super) fn scheme(text: &str) -> Option<u8> {
+    look_up(&[("NOTIFY", 1)], text).or_else(|| time::number(text))
+}
+
+/// Returns the number of an IP protocol.
+pub(super) fn protocol(text: &str) -> Option<u8> {
+    look_up(&[("tcp", 6), ("udp", 17)], text).or_else(|| time::number(text))
+}
+
+/// Returns the port of a service.
+pub(super) fn port(text: &str) -> Option<u16> {
+    look_up(&SERVICES, text).or_else(|| time::number(text))
 }
 
 /// The number of a mnemonic, in any case.
@@ -133,4 +154,32 @@ const CERTIFICATES: [(&str, u16); 10] = [
     ("IACPKIX", 8),
     ("URI", 253),
     ("OID", 254),
+];
+
+/// The services that WKS records commonly name. Others are written as port numbers.
+const SERVICES: [(&str, u16); 24] = [
+    ("echo", 7),
+    ("discard", 9),
+    ("daytime", 13),
+    ("chargen", 19),
+    ("ftp-data", 20),
+    ("ftp", 21),
+    ("ssh", 22),
+    ("telnet", 23),
+    ("smtp", 25),
+    ("time", 37),
+    ("whois", 43),
+    ("domain", 53),
+    ("tftp", 69),
+    ("gopher", 70),
+    ("finger", 79),
+    ("http", 80),
+    ("www", 80),
+    ("pop3", 110),
+    ("sunrpc", 111),
+    ("nntp", 119),
+    ("ntp", 123),
+    ("imap", 143),
+    ("snmp", 161),
+    ("https", 443),
 ];

@@ -7,6 +7,9 @@ use portolan_proto::Name;
 use super::Fault;
 use super::entry::Token;
 
+/// The root in wire form.
+pub(super) const ROOT: &[u8] = &[0];
+
 /// Reads a name in wire form, in the case it is written in. `origin` follows a
 /// name without a final dot.
 pub(crate) fn read_name(token: &Token<'_>, origin: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {

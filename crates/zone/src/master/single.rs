@@ -10,6 +10,7 @@ use super::entry::Entries;
 use super::entry::Entry;
 use super::fault::Fault;
 use super::mnemonic::rtype_of;
+use super::name::ROOT;
 use super::name::read_name;
 use super::time;
 
@@ -50,9 +51,6 @@ pub fn read_record(text: &str, section: Section, class: Class) -> Result<ReplyRe
         rdata: rdata.map_err(|(_, fault)| fault)?,
     })
 }
-
-/// The root in wire form.
-const ROOT: &[u8] = &[0];
 
 /// The TTL of a record without one, as in CoreDNS.
 const DEFAULT_TTL: u32 = 3_600;

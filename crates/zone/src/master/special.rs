@@ -10,16 +10,23 @@ use portolan_text::base64;
 use super::Fault;
 use super::cursor::Data;
 use super::cursor::hex;
+use super::rare;
 use super::time;
 
 /// Reads the data of a type whose form is its own.
 pub(crate) fn read(rtype: Rtype, data: &mut Data<'_, '_>) -> Result<(), Fault> {
     match rtype.0 {
+        11 => rare::wks(data),
         22 => nsap(data),
         29 => location(data),
+        30 => rare::nxt(data),
+        34 => rare::atma(data),
+        38 => rare::a6(data),
+        40 => rare::sink(data),
         42 => prefixes(data),
         45 => ipsec_key(data),
         55 => host_identity(data),
+        259 => rare::doa(data),
         260 => relay(data),
         _ => Err(Fault::UnknownForm(rtype)),
     }

@@ -1,5 +1,6 @@
 //! Master files as people write and save them, and mistakes in them.
 
+use portolan_proto::Section;
 use proptest::prelude::*;
 
 use super::*;
@@ -180,7 +181,8 @@ fn a_mistake_is_told_with_its_place_and_a_remedy() {
             "should have 4 octets and has 3",
         ),
         ("www ANY a", (5, 5), "for messages"),
-        ("www WKS 192.0.2.1 6 25", (5, 5), "'\\# LENGTH HEXADECIMAL'"),
+        ("www NULL 25", (5, 5), "NULL records have no text form"),
+        ("www WKS 192.0.2.1 6 mail", (5, 21), "a port number"),
         ("$TLL 1h", (5, 1), "unknown directive '$TLL'"),
         ("$TTL soon", (5, 6), "expected a TTL such as 300 or 1h"),
         ("$ORIGIN", (5, 1), "ends before a value"),
@@ -226,6 +228,136 @@ fn a_zone_needs_a_soa() {
         said.starts_with("db: the zone example.org. has no SOA record: write "),
         "{said}"
     );
+}
+
+#[test]
+fn the_soa_of_another_zone_is_named_with_its_line() {
+    for owner in ["example.com.", "sub.example.org."] {
+        let mistake = read(&format!("$TTL 60\n{owner} SOA a b 1 2 3 4 5")).unwrap_err();
+        let said = mistake.to_string();
+        assert!(
+            said.starts_with("db:2:1: ") && said.contains(owner),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn the_exports_of_cloudflare_load_with_a_warning() {
+    let servers = "example.org.\t86400\tIN\tNS\tREPLACE&ME$WITH^YOUR@NAMESERVER.\n";
+    let load = |soa: &str| read(&format!(";; SOA Record\n{soa} 1 2 3 4 5\n{servers}")).unwrap();
+    let expected = shown(&load("@ 3600 SOA a.ns.example.net. root.example.org."));
+    for (soa, line) in [
+        (
+            "example.org\t3600\tIN\tSOA\ta.ns.example.net. root.example.org.",
+            2,
+        ),
+        (
+            "Example.ORG\t3600\tIN\tSOA\ta.ns.example.net root.example.org",
+            2,
+        ),
+        (
+            "$ORIGIN .\n@\t3600\tIN\tSOA\ta.ns.example.net.\troot.example.org.",
+            3,
+        ),
+        ("example.org 3600 SOA a.ns.example.net. root", 2),
+    ] {
+        let loaded = load(soa);
+        assert_eq!(shown(&loaded), expected, "{soa}");
+        let warning = Warning {
+            place: Some(("db".into(), line)),
+            doubt: Doubt::MovedSoa(loaded.zone.apex().clone()),
+        };
+        assert_eq!(loaded.warnings, [warning], "{soa}");
+    }
+}
+
+#[test]
+fn a_proper_soa_wins_over_one_without_its_final_dot() {
+    let loaded = read(&format!("example.org 300 SOA a. b. 9 9 9 9 9\n{ZONE}")).unwrap();
+    assert_eq!(shown(&loaded), shown(&read(ZONE).unwrap()));
+}
+
+#[test]
+fn doubled_quotes_are_read_as_single_ones() {
+    for (written, meant, warnings) in [
+        (
+            r#"CAA 0 issue ""ca.example"""#,
+            r#"CAA 0 issue "ca.example""#,
+            1,
+        ),
+        (
+            r#"TXT ""v=DMARC1; p=none;"" ; x"#,
+            r#"TXT "v=DMARC1; p=none;""#,
+            1,
+        ),
+        (r#"TXT "" a """#, r#"TXT "" "a" """#, 0),
+        (r#"TXT ""a"b""#, r#"TXT "" "a" "b""#, 0),
+        (r#"TXT "";a"""#, r#"TXT """#, 0),
+    ] {
+        let [loaded, expected] =
+            [written, meant].map(|it| read(&format!("{ZONE}x {it}\n")).unwrap());
+        assert_eq!(shown(&loaded), shown(&expected), "{written}");
+        assert_eq!(loaded.warnings.len(), warnings, "{written}");
+    }
+}
+
+#[test]
+fn a_digest_of_the_wrong_length_is_left_out_and_reported_with_its_line() {
+    let without = shown(&read(ZONE).unwrap());
+    for (start, length) in [
+        ("DS 1 13 1", 20),
+        ("DS 1 13 2", 32),
+        ("CDS 1 13 4", 48),
+        ("DLV 1 13 2", 32),
+        ("TA 1 13 2", 32),
+        ("SSHFP 4 1", 20),
+        ("SSHFP 4 2", 32),
+        ("TLSA 3 1 1", 32),
+        ("SMIMEA 3 1 2", 64),
+        ("ZONEMD 1 1 1", 48),
+        ("ZONEMD 1 1 2", 64),
+    ] {
+        let load = |length| read(&format!("{ZONE}x {start} {}\n", "ab".repeat(length))).unwrap();
+        assert_eq!(load(length).warnings, [], "{start}");
+        let (rtype, _) = start.split_once(' ').unwrap();
+        for wrong in [length - 1, length + 1] {
+            let loaded = load(wrong);
+            let expected = format!(
+                "db:5: the digest in the {rtype} record of x.example.org. has {wrong} bytes, but \
+                 its algorithm requires {length}:"
+            );
+            assert!(
+                loaded.warnings[0].to_string().starts_with(&expected),
+                "{start}"
+            );
+            assert_eq!(shown(&loaded), without, "{start}");
+        }
+    }
+    for (record, warnings) in [
+        ("DHCID AAIBY2/A", 1),
+        ("NSEC3 1 0 0 ab 04106105 A", 1),
+        (r"SSHFP \# 3 0402ab", 1),
+        ("CDS 0 0 0 00", 0),
+        ("TLSA 3 0 0 ab", 0),
+        ("DS 1 13 200 ab", 0),
+    ] {
+        let loaded = read(&format!("{ZONE}x {record}\n")).unwrap();
+        assert_eq!(loaded.warnings.len(), warnings, "{record}");
+    }
+}
+
+#[test]
+fn a_transfer_cannot_bring_a_digest_of_the_wrong_length() {
+    let records = [
+        "example.org. SOA a b 1 2 3 4 5",
+        "example.org. SSHFP 4 2 ab",
+    ];
+    let records = records.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
+    assert!(!is_sound(Rtype::SSHFP, &records[1].rdata));
+    let loaded = Zone::from_records(&records[0].owner.clone(), records).unwrap();
+    assert_eq!(loaded.zone.record_count(), 1);
+    assert!(matches!(loaded.warnings[0].doubt, Doubt::DigestLength(..)));
 }
 
 #[test]

@@ -30,6 +30,22 @@ fn files_are_read_as_bind_reads_them() {
     }
 }
 
+#[test]
+fn the_sample_file_contains_every_type_that_bind_reads() {
+    const CHECKER: &str = "/usr/bin/named-rrchecker";
+    if !is_there(CHECKER) {
+        return;
+    }
+    let listed = Command::new(CHECKER).arg("-T").output().expect("it runs");
+    let listed = String::from_utf8(listed.stdout).expect("text");
+    assert!(listed.lines().count() > 80, "{listed}");
+    let sample = include_str!("../zones/types.db");
+    // BIND knows these two, but refuses a zone that contains them.
+    let known: BTreeSet<&str> = sample.split_whitespace().chain(["MD", "MF"]).collect();
+    let missing: Vec<_> = listed.lines().filter(|it| !known.contains(it)).collect();
+    assert!(missing.is_empty(), "{missing:?}");
+}
+
 /// The records of a file, as this crate reads them.
 fn read(file: &str) -> BTreeSet<Record> {
     let apex: Name = APEX.parse().expect("a name");

@@ -1,0 +1,55 @@
+//! Finds the SOA record of a zone in files that misname its owner.
+//!
+//! Cloudflare's exports write the owner, and sometimes the two names in the data, without a final
+//! dot. Its older exports write `@` after `$ORIGIN .`. Other owners in these files are correct.
+
+use std::sync::Arc;
+
+use portolan_proto::{Name, Rtype};
+
+use super::entry::Token;
+use super::name::{ROOT, read_name};
+use super::{Fault, Mistake, Record, Records};
+
+/// Returns whether the owner of a SOA record, written as `token` and read as `owner`, is not the
+/// apex but evidently means it.
+pub(super) fn means_apex(token: &Token<'_>, owner: &Name, apex: &Name) -> bool {
+    let lacks_final_dot = || {
+        let mut wire = Vec::new();
+        read_name(token, ROOT, &mut wire).is_ok() && wire.eq_ignore_ascii_case(apex.as_wire())
+    };
+    owner != apex && (token.is("@") && owner.is_root() || lacks_final_dot())
+}
+
+// === impl Records ===
+
+impl Records {
+    /// Drops the SOA record that was moved to the apex if the files contain a proper one too.
+    pub(super) fn prefer_proper_soa(&mut self, apex: &Name) {
+        let Some(moved) = self.moved_soa else {
+            return;
+        };
+        let is_soa = |record: &Record| record.rtype == Rtype::SOA && record.owner == *apex;
+        if self
+            .records
+            .iter()
+            .any(|it| is_soa(it) && it.place != moved)
+        {
+            self.records.retain(|it| !is_soa(it) || it.place != moved);
+        }
+    }
+
+    /// Returns the error for a zone without a SOA record at its apex.
+    pub(crate) fn missing_soa(&self, apex: &Name) -> Mistake {
+        let file = |index: u16| self.files.get(usize::from(index)).map(Arc::clone);
+        let (index, place, fault) = match &self.foreign_soa {
+            Some((owner, (index, line))) => {
+                let fault = Fault::ForeignSoa(apex.clone(), owner.to_string());
+                (*index, Some((*line, 1)), fault)
+            }
+            None => (0, None, Fault::NoSoa(apex.clone())),
+        };
+        let file = file(index).unwrap_or_default();
+        Mistake { file, place, fault }
+    }
+}
