@@ -2,6 +2,7 @@
 
 mod aliases;
 mod containers;
+mod nsec3;
 
 use std::fs;
 use std::os::unix::fs::symlink;

@@ -1,5 +1,6 @@
 //! What a zone answers (RFC 1034 §4.3.2, RFC 4592, RFC 6672).
 
+mod nsec3;
 mod signed;
 
 use std::ptr;
@@ -24,6 +25,7 @@ use crate::dnssec::signer::Signer;
 use crate::fields;
 use crate::key;
 use crate::key::Key;
+use crate::nsec3::Nsec3Chain;
 use crate::tree::Node;
 use crate::tree::Spot;
 use crate::zone::to_record;
@@ -102,6 +104,8 @@ struct Search<'z> {
     is_signed: bool,
     /// Whether there are NSEC records to prove a denial with.
     has_proofs: bool,
+    /// The NSEC3 records to prove a denial with. They take precedence over NSEC records.
+    nsec3: Option<&'z Nsec3Chain>,
     /// What signs the answer, if the zone is signed here and signatures are wanted.
     signer: Option<&'z Arc<Signer>>,
     /// Whether NSEC records are made for each question.
@@ -135,12 +139,16 @@ impl Zone {
         let top = self.tree().node(&[]);
         let has = |rtype| question.dnssec_ok && top.is_some_and(|node| node.has(rtype));
         let signer = self.signer().filter(|_| question.dnssec_ok);
+        let nsec3 = self
+            .nsec3()
+            .filter(|it| has(Rtype::RRSIG) && !it.is_empty());
         let mut search = Search {
             zone: self,
             top,
             qtype: question.qtype,
             is_signed: signer.is_some() || has(Rtype::RRSIG),
             has_proofs: signer.is_some() || has(Rtype::NSEC),
+            nsec3,
             signer,
             is_compact: self.signer().is_some_and(|signer| signer.is_compact()),
             unsigned: Vec::new(),
@@ -201,7 +209,13 @@ impl Search<'_> {
         {
             return step;
         }
-        let tree = self.zone.tree();
+        if let Some(chain) = self.nsec3 {
+            return self.step_with_nsec3(chain, name, key);
+        }
+        let tree = self
+            .zone
+            .nsec3()
+            .map_or(self.zone.tree(), Nsec3Chain::names);
         let octets = key.octets();
         let (spot, before) = tree.locate(octets);
         match spot {
@@ -261,13 +275,22 @@ impl Search<'_> {
 
     /// Answers with the records of a name, or of the wildcard that it has them from.
     fn node(&mut self, name: Name, node: &Node, is_apex: bool) -> Step {
-        if self.zone.signer().is_some() && self.signed_node(&name, node) {
+        if self.qtype == Rtype::RRSIG && self.zone.signer().is_some() {
+            self.add_all_signatures(&name, node);
             return Step::Done(End::Found);
         }
         if self.qtype == Rtype::ANY {
-            // RFC 8482 §4.2.
-            let record = (Rtype::HINFO, 3600, b"\x07RFC8482\0".to_vec());
-            self.push(Section::Answer, &name, record);
+            let mut sets = node.sets.iter();
+            if self.is_signed
+                && let Some(set) = sets.find(|set| set.rtype() != Rtype::RRSIG)
+            {
+                // RFC 8482 §4.1: a HINFO record that is made up would not validate.
+                self.add(Section::Answer, &name, node, set.borrowed());
+            } else {
+                // RFC 8482 §4.2.
+                let record = (Rtype::HINFO, 3600, b"\x07RFC8482\0".to_vec());
+                self.push(Section::Answer, &name, record);
+            }
             return Step::Done(End::Found);
         }
         if let Some(set) = node.set(self.qtype) {
@@ -364,6 +387,10 @@ impl Search<'_> {
     /// Proves that a name lacks a type, where the zone is signed (RFC 4035 §3.1.3.1). `node` has
     /// its records.
     fn deny_at(&mut self, name: &Name, node: &Node) {
+        if let Some(chain) = self.nsec3 {
+            // The records may be those of a wildcard.
+            return self.prove_types(chain, &node.key.to_name(self.zone.apex()));
+        }
         match self.has_proofs {
             true if self.is_compact => self.deny_compactly_at(name, node),
             true => self.add_denial(node),

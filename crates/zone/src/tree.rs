@@ -189,6 +189,11 @@ impl Tree {
         (Spot::Nowhere(octets(before).max(octets(next))), before)
     }
 
+    /// The last name in the order.
+    pub(crate) fn last(&self) -> Option<&Node> {
+        Some(&self.top.last()?.last_entry()?.node)
+    }
+
     /// The names before `key`, the nearest one first.
     pub(crate) fn before(&self, key: &[u8]) -> impl Iterator<Item = &Node> {
         let (mut levels, mut level) = (Vec::new(), &self.top[..]);

@@ -21,6 +21,8 @@ use crate::master::Include;
 use crate::master::Mistake;
 use crate::master::Source;
 use crate::master::Warning;
+use crate::nsec3::Nsec3Chain;
+use crate::nsec3::Nsec3Error;
 use crate::tree::Change;
 use crate::tree::Node;
 use crate::tree::Tree;
@@ -33,6 +35,8 @@ pub struct Zone {
     apex: Name,
     /// The names that have records.
     tree: Tree,
+    /// An index of the same names, if the apex has NSEC3 parameters.
+    nsec3: Option<Nsec3Chain>,
     /// Whether a name may be below a zone cut or a DNAME.
     has_cuts: bool,
     /// How many records there are.
@@ -118,6 +122,7 @@ impl Zone {
         let has_cuts = tree.nodes().any(|node| is_cut(node));
         Self {
             apex,
+            nsec3: Nsec3Chain::new(&tree),
             tree,
             has_cuts,
             signer: None,
@@ -201,6 +206,26 @@ impl Zone {
         top.is_some_and(|node| node.has(Rtype::RRSIG) || node.has(Rtype::NSEC3PARAM))
     }
 
+    /// Checks that resolvers can validate the denials of a zone that was signed with NSEC3.
+    ///
+    /// # Errors
+    ///
+    /// The zone has signatures and an NSEC3PARAM record, but no usable proofs.
+    pub fn check_nsec3(&self) -> Result<(), Nsec3Error> {
+        let has = |rtype| self.rrset(&self.apex, rtype).is_some();
+        match &self.nsec3 {
+            _ if !has(Rtype::RRSIG) || !has(Rtype::NSEC3PARAM) => Ok(()),
+            Some(chain) if !chain.is_empty() => chain.check(&self.apex),
+            _ if has(Rtype::NSEC) => Ok(()),
+            _ => Err(Nsec3Error::NoChain),
+        }
+    }
+
+    /// Returns the index of its NSEC3 records.
+    pub(crate) fn nsec3(&self) -> Option<&Nsec3Chain> {
+        self.nsec3.as_ref()
+    }
+
     /// The zone with another signer.
     pub(crate) fn with_signer(self, signer: Option<Arc<Signer>>) -> Self {
         Self { signer, ..self }
@@ -226,11 +251,16 @@ impl Zone {
             digest = digest.wrapping_sub(before.1).wrapping_add(after.1);
         }
         let mut changed = changes.iter().filter_map(|(_, node)| node.as_ref());
+        let tree = self.tree.with(changes);
         Self {
             apex: self.apex.clone(),
             // A cut that went leaves nothing but a look too many.
             has_cuts: self.has_cuts || changed.any(|node| is_cut(node)),
-            tree: self.tree.with(changes),
+            nsec3: match &self.nsec3 {
+                Some(chain) => chain.updated(&tree, changes),
+                None => Nsec3Chain::new(&tree),
+            },
+            tree,
             signer: self.signer.clone(),
             records,
             digest,

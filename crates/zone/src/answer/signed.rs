@@ -48,27 +48,17 @@ impl Search<'_> {
         });
     }
 
-    /// Answers the types that no RRset of a name stands for. Says whether it did.
-    pub(super) fn signed_node(&mut self, name: &Name, node: &Node) -> bool {
-        match (self.qtype, node.sets.first()) {
-            // RFC 8482 §4.1: a HINFO that is made up would contradict the NSEC.
-            (Rtype::ANY, Some(set)) if self.is_signed => {
-                self.add(Section::Answer, name, node, set.borrowed());
-            }
-            (Rtype::RRSIG, _) => {
-                // RFC 3225 §3: who asks for the type gets it without DO, too.
-                self.signer = self.zone.signer();
-                let start = self.unsigned.len();
-                for set in &node.sets {
-                    self.add(Section::Answer, name, node, set.borrowed());
-                }
-                for unsigned in self.unsigned.iter_mut().skip(start) {
-                    unsigned.is_replaced = true;
-                }
-            }
-            _ => return false,
+    /// Answers a query for RRSIG, which no RRset of a name stands for.
+    pub(super) fn add_all_signatures(&mut self, name: &Name, node: &Node) {
+        // RFC 3225 §3: who asks for the type gets it without DO, too.
+        self.signer = self.zone.signer();
+        let start = self.unsigned.len();
+        for set in &node.sets {
+            self.add(Section::Answer, name, node, set.borrowed());
         }
-        true
+        for unsigned in self.unsigned.iter_mut().skip(start) {
+            unsigned.is_replaced = true;
+        }
     }
 
     /// Looks a name up where denials are compact (RFC 9824 §3). `None` if the answer is that of

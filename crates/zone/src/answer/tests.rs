@@ -371,6 +371,7 @@ fn a_zone_that_is_signed_proves_what_it_says() {
                 "a.safe A do",
                 "NOERROR below(a.safe.example.org.) !safe:NS !safe:DS !safe:RRSIG +ns.sub:A",
             ),
+            ("ns ANY do", "NOERROR aa ns:A ns:RRSIG"),
             ("ns NSEC", "NOERROR aa ns:NSEC"),
             ("ns RRSIG", "NOERROR aa ns:RRSIG ns:RRSIG"),
         ],

@@ -45,7 +45,7 @@ zone \"example.org\" { type primary; file \"zone.db\"; check-names ignore; check
 ";
 
 /// Types that are asked for.
-const TYPES: [&str; 14] = [
+const TYPES: [&str; 15] = [
     "A",
     "AAAA",
     "CNAME",
@@ -55,6 +55,7 @@ const TYPES: [&str; 14] = [
     "MX",
     "NS",
     "NSEC",
+    "NSEC3",
     "PTR",
     "SOA",
     "SRV",
@@ -75,6 +76,21 @@ fn answers_are_those_of_bind() -> anyhow::Result<()> {
 
 #[test]
 fn answers_from_a_signed_zone_are_those_of_bind() -> anyhow::Result<()> {
+    compare_signed(&[])
+}
+
+#[test]
+fn answers_with_nsec3_are_those_of_bind() -> anyhow::Result<()> {
+    compare_signed(&["-3", "-", "-H", "0"])
+}
+
+#[test]
+fn answers_with_salted_nsec3_and_opt_out_are_those_of_bind() -> anyhow::Result<()> {
+    compare_signed(&["-3", "aabbccdd", "-H", "5", "-A"])
+}
+
+/// Signs the zone with these options of `dnssec-signzone`, and compares the answers with DO.
+fn compare_signed(options: &[&str]) -> anyhow::Result<()> {
     if !is_there("/usr/sbin/named") || !is_there("/usr/bin/dnssec-signzone") {
         return Ok(());
     }
@@ -91,7 +107,7 @@ fn answers_from_a_signed_zone_are_those_of_bind() -> anyhow::Result<()> {
     run("dnssec-keygen", &["-q", "-a", "13", APEX])?;
     run(
         "dnssec-signzone",
-        &["-S", "-z", "-o", APEX, "-f", "signed", file],
+        &[options, &["-S", "-z", "-o", APEX, "-f", "signed", file]].concat(),
     )?;
     let text = std::fs::read_to_string(place.path().join("signed"))?;
     compare(&text, true)?;

@@ -1,4 +1,4 @@
-//! Reports zones that were signed elsewhere and whose signatures have expired.
+//! Reports zones that were signed elsewhere and that resolvers cannot validate.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::zones_at_work::ZonesAtWork;
 /// How often the signatures are checked. A timer for their expiry would miss a change of the clock.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Keeps a problem raised for each zone with expired signatures, until the future is dropped.
+/// Keeps a problem raised for each zone with expired signatures or unusable NSEC3 records, until
+/// the future is dropped.
 pub(super) async fn report_expiry(zones: ZonesAtWork) {
     let reporter = Reporter::new();
     loop {
@@ -32,6 +33,11 @@ fn report(reporter: &Reporter, zones: &ZonesAtWork, now: u32) {
         Some(problems::signatures_expired(apex, rtype, time, plugin))
     });
     reporter.replace(problems::SIGNATURES_EXPIRED, expired.take(MAX_PER_KIND));
+    let unusable = served.iter().filter_map(|(apex, zone)| {
+        let error = zone.ok()?.check_nsec3().err()?;
+        Some(problems::bad_nsec3(apex, error, zones.around(apex)?.plugin))
+    });
+    reporter.replace(problems::BAD_NSEC3, unusable.take(MAX_PER_KIND));
 }
 
 /// Returns when the last signature of an RRset at the apex expired, if all of them have.

@@ -5,10 +5,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use portolan_problems::{Kind, Problem};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::dnssec::{InactiveKey, SignError};
+use portolan_zone::{MAX_NSEC3_ITERATIONS, Nsec3Error};
 
 pub(super) const CANNOT_SIGN: Kind = Kind::critical("cannot_sign");
 pub(super) const SIGNATURES_EXPIRED: Kind = Kind::critical("signatures_expired");
 pub(super) const BAD_DNSSEC_KEY: Kind = Kind::warning("bad_dnssec_key");
+pub(super) const BAD_NSEC3: Kind = Kind::warning("bad_nsec3");
 pub(super) const ZONE_DIFFERS: Kind = Kind::warning("zone_differs");
 pub(super) const NAME_HIDDEN: Kind = Kind::notice("name_hidden");
 pub(super) const DNSSEC_KEY_EXPOSED: Kind = Kind::info("dnssec_key_exposed");
@@ -42,10 +44,7 @@ pub(super) fn signatures_expired(
 ) -> Problem {
     let zone = subject(apex);
     let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.into()));
-    let action = match plugin {
-        "secondary" => "Sign the zone again on its primary, with a higher serial.",
-        _ => "Sign the zone again, and replace its file.",
-    };
+    let action = sign_again(plugin);
     let title = format!("The signatures of the zone {zone} have expired.");
     Problem::new(SIGNATURES_EXPIRED, zone, title)
         .with_detail(format!(
@@ -57,6 +56,37 @@ pub(super) fn signatures_expired(
         ))
         .with_plugin(plugin)
         .with_zone(apex)
+}
+
+/// Describes a zone that was signed elsewhere, and whose NSEC3 records prove nothing.
+pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, plugin: &'static str) -> Problem {
+    let zone = subject(apex);
+    let detail = match error {
+        Nsec3Error::NoChain => "Its NSEC3 records are missing or do not match its NSEC3PARAM \
+                                record. Resolvers that validate the zone answer SERVFAIL for \
+                                missing names and wildcards."
+            .to_owned(),
+        Nsec3Error::TooManyIterations(count) => format!(
+            "Its NSEC3 records use {count} iterations, and the limit is {MAX_NSEC3_ITERATIONS}. \
+             Resolvers treat its denials and wildcards as insecure, or answer SERVFAIL."
+        ),
+    };
+    let title = format!("The denials of the zone {zone} cannot be validated.");
+    Problem::new(BAD_NSEC3, zone, title)
+        .with_detail(detail)
+        .with_remedy(format!(
+            "{} Use NSEC3 with 0 iterations (RFC 9276), or NSEC.",
+            sign_again(plugin)
+        ))
+        .with_plugin(plugin)
+        .with_zone(apex)
+}
+
+fn sign_again(plugin: &str) -> &'static str {
+    match plugin {
+        "secondary" => "Sign the zone again on its primary, with a higher serial.",
+        _ => "Sign the zone again, and replace its file.",
+    }
 }
 
 /// Describes a zone that is to be signed here, but already has signatures.
