@@ -4,6 +4,7 @@ mod answers;
 mod checks;
 mod containers;
 mod example;
+pub(crate) mod host_names;
 mod import;
 mod loss;
 mod publish;

@@ -1,9 +1,12 @@
 //! Problems of pools and of the public address.
 
+use anyhow::ensure;
 use portolan_testkit::process::{Signal, free_port};
 
 use super::{await_cleared, await_raised};
 use crate::cli::site::Site;
+use crate::console::lists::told;
+use crate::pools::host_names::{with_hosts, write_hosts};
 use crate::pools::service::Service;
 
 #[test]
@@ -28,6 +31,39 @@ fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> any
     await_raised(&site, "target_down", "127.0.0.3")?;
     let _second = Service::start("127.0.0.3", port)?;
     await_cleared(&site, "target_down")
+}
+
+#[test]
+fn a_host_name_that_does_not_resolve_is_a_problem_at_start_and_later() -> anyhow::Result<()> {
+    let pool = corefile("pool www.example.org {; target web; interval 1s; }");
+    with_hosts("", &pool, |site| {
+        await_raised(site, "target_unresolved", "It is not served")?;
+        await_raised(site, "all_down", "correct their host names")?;
+        write_hosts(site, "192.0.2.1 web")?;
+        await_cleared(site, "target_unresolved")?;
+        await_cleared(site, "all_down")?;
+        write_hosts(site, "0.0.0.0 web")?;
+        await_raised(site, "target_unresolved", "last known addresses")?;
+        site.ports.await_address("www.example.org", [192, 0, 2, 1])
+    })
+}
+
+#[test]
+fn a_host_name_with_more_than_32_addresses_is_truncated() -> anyhow::Result<()> {
+    let hosts = |count: u8| {
+        Vec::from_iter((1..=count).map(|last| format!("192.0.2.{last} web"))).join("\n")
+    };
+    let pool = corefile("pool www.example.org {; target web; interval 1s; }");
+    with_hosts(&hosts(33), &pool, |site| {
+        await_raised(site, "target_truncated", "web (www.example.org)")?;
+        let pools = told(site, "pools")?;
+        ensure!(
+            pools["items"][0]["addresses"].as_array().map(Vec::len) == Some(32),
+            "{pools}"
+        );
+        write_hosts(site, &hosts(32))?;
+        await_cleared(site, "target_truncated")
+    })
 }
 
 #[test]

@@ -65,6 +65,7 @@ pub use page::WELL;
 pub use page::explain_page;
 pub use page::home_page;
 pub use page::records_page;
+pub use pools::HostItem;
 pub use pools::PoolItem;
 pub use pools::TargetItem;
 pub use pools::show_pools;

@@ -20,6 +20,20 @@ pub struct PoolItem {
     pub all_down: bool,
     /// Its targets, as far as their addresses are known.
     pub targets: Vec<TargetItem>,
+    /// The host names among its targets, except those that are switched off.
+    #[serde(default)]
+    pub hosts: Vec<HostItem>,
+}
+
+/// A host name that is a target of a pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostItem {
+    /// The host name.
+    pub name: String,
+    /// The addresses of the last successful lookup.
+    pub addresses: Vec<String>,
+    /// Why the latest lookup failed, if it did.
+    pub error: Option<String>,
 }
 
 /// A target of a pool.
@@ -45,11 +59,24 @@ const MAX_NAMED: usize = 3;
 // === impl PoolItem ===
 
 impl PoolItem {
-    /// Whether a target is down, or the pool has no address.
+    /// Whether a target is down or cannot be resolved, or the pool has no address.
     pub fn is_degraded(&self) -> bool {
         self.all_down
             || self.addresses.is_empty()
             || self.targets.iter().any(|it| it.state == "down")
+            || self.hosts.iter().any(|it| it.error.is_some())
+    }
+
+    /// Returns an address, followed by the host name that it belongs to, if any.
+    fn label(&self, address: &String) -> String {
+        let hosts = self
+            .hosts
+            .iter()
+            .filter(|it| it.addresses.contains(address));
+        match hosts.min_by_key(|it| it.error.is_some()) {
+            Some(host) => format!("{address} ({})", host.name),
+            None => address.clone(),
+        }
     }
 
     /// Which targets are out and why, in a sentence; empty if none is.
@@ -70,7 +97,14 @@ impl PoolItem {
                 _ => None,
             },
         );
-        match &clauses.collect::<Vec<_>>()[..] {
+        let unresolved = self.hosts.iter().filter_map(|host| {
+            Some(format!(
+                "{} cannot be resolved ({})",
+                host.name,
+                host.error.as_ref()?
+            ))
+        });
+        match &clauses.chain(unresolved).collect::<Vec<_>>()[..] {
             [] => String::new(),
             clauses => format!("{}.", some(clauses, MAX_NAMED)),
         }
@@ -88,7 +122,7 @@ impl Explanation {
             .iter()
             .any(|it| it.tier > 1 && pool.addresses.contains(&it.address));
         let (cause, text) = match pool.all_down {
-            _ if pool.targets.is_empty() => return self.without_public_address(),
+            false if pool.targets.is_empty() => return self.without_public_address(),
             true => (
                 "all_down",
                 format!("No target of the pool {name} is up, so all_down decides. {absences}"),
@@ -162,7 +196,7 @@ pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
         rows.extend(pool.targets.iter().map(|it| {
             [
                 pool.name.clone(),
-                it.address.clone(),
+                pool.label(&it.address),
                 it.tier.to_string(),
                 it.state.clone(),
                 if pool.container {
@@ -184,7 +218,18 @@ pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
         {
             rows.push([&pool.name, other, "-", "-", "yes", "-", "all_down"].map(str::to_owned));
         }
-        if pool.targets.is_empty() {
+        for host in &pool.hosts {
+            let pending = host
+                .addresses
+                .is_empty()
+                .then_some("the lookup is in progress");
+            if let Some(cause) = host.error.as_deref().or(pending) {
+                rows.push(
+                    [&pool.name, &host.name, "-", "unresolved", "-", "-", cause].map(str::to_owned),
+                );
+            }
+        }
+        if pool.targets.is_empty() && !pool.all_down {
             rows.push(
                 [
                     &pool.name,

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::ServerBlock;
+use portolan_pool::SharedPool;
 use portolan_server::{Families, Finisher, Guard, Notified, Stage, Transfers, Tsig, View};
 use portolan_tsig::Keys;
 use tokio_util::sync::CancellationToken;
@@ -72,6 +73,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) transfers: &'a TransferParts,
     /// The keys of all blocks.
     pub(crate) keys: Arc<Keys>,
+    /// The pools of the block, with the addresses of their host names.
+    pub(crate) pools: Vec<SharedPool>,
     /// Says that the configuration is served.
     pub(crate) begun: &'a CancellationToken,
 }
@@ -92,7 +95,7 @@ impl Pipeline {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        let pools = pool::finisher(block);
+        let pools = pool::finisher(block, &around.pools);
         let gateways = k8s_gateway::Gateways::new(block, &local, around.zones.table());
         let zones = around
             .zones

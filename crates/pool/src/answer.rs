@@ -36,7 +36,8 @@ impl Answer {
         // Too few targets that are up are still better than those that are down.
         let up =
             first_tier(targets, &usable, pool.min_up).or_else(|| first_tier(targets, &usable, 1));
-        let is_all_down = up.is_none() && !targets.is_empty();
+        // A host name that does not resolve is like a target that is down.
+        let is_all_down = up.is_none() && (!targets.is_empty() || pool.has_hosts());
         let addresses = match is_all_down {
             true => self.instead(pool, targets, public),
             false => up.unwrap_or_default(),

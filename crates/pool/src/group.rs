@@ -3,12 +3,18 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_target::Pool;
+use tokio::sync::watch;
 
+use crate::hosts::Hosts;
+use crate::resolved::SharedPool;
 use crate::running::Running;
 use crate::status::PoolStatus;
 
 /// The pools of one server block, at work.
-pub struct Group(pub(crate) Mutex<Vec<Running>>);
+pub struct Group {
+    pub(crate) pools: Mutex<Vec<Running>>,
+    pub(crate) hosts: watch::Sender<Hosts>,
+}
 
 // === impl Group ===
 
@@ -30,8 +36,16 @@ impl Group {
             .collect()
     }
 
+    /// Returns each pool with the addresses of its host names.
+    pub fn resolved(&self) -> Vec<SharedPool> {
+        self.lock()
+            .iter()
+            .map(|it| Arc::clone(&it.resolved))
+            .collect()
+    }
+
     /// The pools, locked.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<Running>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

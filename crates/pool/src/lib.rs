@@ -3,6 +3,7 @@
 //! ```text
 //! probes ---------+
 //! votes ----------+--> state of each target --> answer --> rows of the table
+//! host names -----+
 //! public address -+
 //! ```
 //!
@@ -13,12 +14,15 @@
 
 mod answer;
 mod group;
+mod hosts;
 mod metrics;
 mod pools;
 mod problems;
+mod resolved;
 mod running;
 mod status;
 
 pub use group::Group;
 pub use pools::{Outlet, Pools};
-pub use status::{PoolStatus, State, TargetStatus};
+pub use resolved::SharedPool;
+pub use status::{HostStatus, PoolStatus, State, TargetStatus};

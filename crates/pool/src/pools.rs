@@ -2,19 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use portolan_check::Prober;
 use portolan_feed::Wishes;
 use portolan_problems::Reporter;
 use portolan_table::{Batch, Change, LayerId, Source};
 use portolan_target::{Ballot, Count, Pool, Public};
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::group::Group;
+use crate::hosts::{Hosts, MAX_LOOKUPS, spawn_lookups};
 use crate::problems;
 use crate::running::Running;
-use crate::status::PoolStatus;
+use crate::status::{HostStatus, PoolStatus};
 
 /// All pools of the process. Clones are the same.
 #[derive(Clone)]
@@ -29,6 +31,8 @@ pub struct Pools {
     served: watch::Sender<Vec<Arc<Group>>>,
     /// Reports that this member abstains.
     reporter: Arc<Reporter>,
+    /// Limits the lookups of host names that are in progress.
+    lookups: Arc<Semaphore>,
 }
 
 /// Where the addresses of pools go.
@@ -43,6 +47,10 @@ pub struct Outlet {
     pub loaded: Option<Box<dyn FnOnce() + Send>>,
 }
 
+/// How long the first rows wait for host names. The system's resolver may be this server, which
+/// does not answer before it has those rows.
+const FIRST_LOOKUP_WAIT: Duration = Duration::from_secs(1);
+
 // === impl Pools ===
 
 impl Pools {
@@ -54,6 +62,7 @@ impl Pools {
             count: watch::Sender::default(),
             served: watch::Sender::default(),
             reporter: Arc::default(),
+            lookups: Arc::new(Semaphore::new(MAX_LOOKUPS)),
         }
     }
 
@@ -69,6 +78,9 @@ impl Pools {
                     .push((Arc::clone(&it.pool), it.answer.clone()));
             }
         }
+        let names = pools.iter().flat_map(|pool| pool.hosts());
+        let hosts = names.map(|name| (Arc::clone(name), self.last_lookup(name)));
+        let hosts = watch::Sender::new(hosts.collect());
         let pools = pools.iter().map(|pool| {
             let mut running = Running::new(Arc::clone(pool));
             let namesakes = before.get(&running.name);
@@ -78,7 +90,22 @@ impl Pools {
                 .unwrap_or_default();
             running
         });
-        Arc::new(Group(Mutex::new(pools.collect())))
+        Arc::new(Group {
+            pools: Mutex::new(pools.collect()),
+            hosts,
+        })
+    }
+
+    /// Returns what a served group knows of a host name, so that its addresses outlast a reload.
+    fn last_lookup(&self, name: &Arc<str>) -> HostStatus {
+        let served = self.served.borrow();
+        let known = served
+            .iter()
+            .find_map(|it| it.hosts.borrow().get(name).cloned());
+        known.unwrap_or_else(|| HostStatus {
+            name: Arc::clone(name),
+            ..HostStatus::default()
+        })
     }
 
     /// Keeps the rows of a group up to date, until the table is gone.
@@ -86,8 +113,14 @@ impl Pools {
         let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
         // The problems end with this task, however long the group is still referenced.
         let reporter = Reporter::new();
+        let pools: Vec<_> = group.lock().iter().map(|it| Arc::clone(&it.pool)).collect();
+        let _lookups = spawn_lookups(&pools, &group.hosts, &self.lookups);
+        let mut hosts = group.hosts.subscribe();
+        let first_lookups = hosts.wait_for(|all| !all.values().any(HostStatus::is_pending));
+        drop(timeout(FIRST_LOOKUP_WAIT, first_lookups).await);
         loop {
-            let changes = self.update(&group, &outlet, &reporter);
+            let known = hosts.borrow_and_update().clone();
+            let changes = self.update(&group, &known, &outlet, &reporter);
             self.served.send_modify(|_| ());
             let batch = Batch {
                 changes,
@@ -104,6 +137,7 @@ impl Pools {
             tokio::select! {
                 _ = probes.changed() => {}
                 _ = votes.changed() => {}
+                _ = hosts.changed() => {}
                 Ok(()) = self.public.changed() => {}
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
             }
@@ -164,11 +198,18 @@ impl Pools {
     }
 
     /// Looks at each pool of a group, and gives the rows that have changed.
-    fn update(&self, group: &Group, outlet: &Outlet, reporter: &Reporter) -> Vec<Change> {
+    fn update(
+        &self,
+        group: &Group,
+        hosts: &Hosts,
+        outlet: &Outlet,
+        reporter: &Reporter,
+    ) -> Vec<Change> {
         let public = *self.public.borrow();
         let (count, now) = (self.count.borrow(), Instant::now());
         let mut changes = Vec::new();
         for running in group.lock().iter_mut() {
+            running.resolve(hosts, reporter);
             if running.update(&self.prober, &public, &count, reporter, now) {
                 let source = Source::Pool(Arc::clone(&running.name));
                 if let Some(wishes) = &outlet.wishes {
@@ -191,7 +232,7 @@ fn predecessor<'a, T>(pool: &Pool, namesakes: &'a [(Arc<Pool>, T)]) -> Option<&'
         let shared = pool
             .targets
             .iter()
-            .filter(|own| other.targets.iter().any(|it| it.target == own.target));
+            .filter(|own| other.targets.iter().any(|it| it.source == own.source));
         (other == pool, shared.count(), other.checks == pool.checks)
     };
     namesakes
@@ -208,7 +249,7 @@ mod tests {
     fn a_pool_does_not_go_on_from_its_namesake_in_another_block() {
         let pool = |last, ttl| {
             let target = portolan_target::PoolTarget {
-                target: portolan_target::Target::Fixed([192, 0, 2, last].into()),
+                source: format!("192.0.2.{last}").parse().unwrap(),
                 tier: 0,
                 weight: 1,
                 is_off: false,

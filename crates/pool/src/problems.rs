@@ -1,13 +1,17 @@
 //! The problems of pools.
 
+use std::fmt::Display;
 use std::net::IpAddr;
 
 use portolan_problems::{Kind, Problem};
+use portolan_target::{MAX_HOST_ADDRESSES, MAX_POOL_TARGETS};
 
-use crate::status::{PoolStatus, State};
+use crate::status::{HostStatus, PoolStatus, State};
 
 pub(crate) const ALL_DOWN: Kind = Kind::critical("all_down");
 pub(crate) const TARGET_DOWN: Kind = Kind::warning("target_down");
+pub(crate) const TARGET_UNRESOLVED: Kind = Kind::warning("target_unresolved");
+pub(crate) const TARGET_TRUNCATED: Kind = Kind::warning("target_truncated");
 pub(crate) const NO_PUBLIC_ADDRESS: Kind = Kind::warning("no_public_address");
 pub(crate) const ABSTAINS: Kind = Kind::warning("pool_abstains");
 
@@ -31,6 +35,9 @@ pub(crate) fn all_down(pool: &PoolStatus) -> Problem {
     });
     let remedy = match down().next() {
         Some(_) => "Restore a target, or correct the check. portolan pools shows each target.",
+        None if !pool.hosts.is_empty() => {
+            "Start the targets, or correct their host names. portolan pools shows each target."
+        }
         None => "All targets are switched off. Switch one on in the configuration.",
     };
     let title = format!("No target of {} is up.", pool.name);
@@ -54,8 +61,33 @@ pub(crate) fn target_down(
         .with_remedy("Restore the target, or correct the check. portolan pools shows each target.")
 }
 
-pub(crate) fn target_subject(pool: &str, address: IpAddr) -> String {
-    format!("{address} ({pool})")
+pub(crate) fn target_unresolved(pool: &str, host: &HostStatus, error: &str) -> Problem {
+    let name = &host.name;
+    let title = format!("Cannot resolve the target {name} of {pool}.");
+    let effect = match host.addresses.is_empty() {
+        true => "It is not served.",
+        false => "Its last known addresses stay in the pool.",
+    };
+    problem(TARGET_UNRESOLVED, pool, target_subject(pool, name), title)
+        .with_detail(format!("The lookup failed: {error}. {effect}"))
+        .with_remedy(
+            "Start the service, or correct the name. A container name resolves only if this \
+             server is on the same Docker network.",
+        )
+}
+
+pub(crate) fn target_truncated(pool: &str, host: &str) -> Problem {
+    let title = format!("Some addresses of the target {host} of {pool} are not used.");
+    problem(TARGET_TRUNCATED, pool, target_subject(pool, host), title)
+        .with_detail(format!(
+            "A pool uses up to {MAX_HOST_ADDRESSES} addresses of a host name, and up to \
+             {MAX_POOL_TARGETS} in total."
+        ))
+        .with_remedy("Use host names with fewer addresses, or split the pool.")
+}
+
+pub(crate) fn target_subject(pool: &str, target: impl Display) -> String {
+    format!("{target} ({pool})")
 }
 
 pub(crate) fn no_address(pool: &str) -> Problem {

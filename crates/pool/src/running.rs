@@ -3,28 +3,34 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use portolan_check::{Probe, Prober};
 use portolan_feed::{Ground, Wish};
 use portolan_problems::Reporter;
 use portolan_table::Row;
-use portolan_target::{Count, Pool, Public, Tally, Target};
+use portolan_target::{AddressSource, Count, Pool, PoolTarget, Public, Tally, Target};
 use tokio::time::Instant;
 
 use crate::answer::Answer;
+use crate::hosts::Hosts;
 use crate::problems;
-use crate::status::{PoolStatus, State, TargetStatus};
+use crate::resolved::{Resolved, SharedPool, resolve};
+use crate::status::{HostStatus, PoolStatus, State, TargetStatus};
 
 /// A pool at work.
 pub(crate) struct Running {
     /// What it is told.
     pub(crate) pool: Arc<Pool>,
+    pub(crate) resolved: SharedPool,
+    /// The lookups that `resolved` was made from.
+    hosts: Vec<HostStatus>,
     /// Its first name, without the final dot.
     pub(crate) name: Arc<str>,
     /// What it answers.
     pub(crate) answer: Answer,
     /// Its targets whose addresses are known.
     targets: Vec<Probed>,
-    /// The public address that these were made with.
+    /// The public address that these were made with; `None` if they have to be made again.
     public: Option<Public>,
     /// Whether other servers were told an address of IPv4, and one of IPv6.
     told: [bool; 2],
@@ -53,6 +59,8 @@ impl Running {
             .map(ToString::to_string)
             .unwrap_or_default();
         Self {
+            resolved: Arc::new(ArcSwap::new(Arc::clone(&pool))),
+            hosts: Vec::new(),
             pool,
             name: name.trim_end_matches('.').into(),
             answer: Answer::default(),
@@ -60,6 +68,41 @@ impl Running {
             public: None,
             told: [false; 2],
         }
+    }
+
+    /// Takes the latest lookups of host names, and raises or clears their problems.
+    pub(crate) fn resolve(&mut self, hosts: &Hosts, reporter: &Reporter) {
+        let latest = self.pool.hosts().filter_map(|name| hosts.get(name));
+        if latest.clone().eq(&self.hosts) {
+            return;
+        }
+        self.hosts = latest.cloned().collect();
+        let Resolved { pool, truncated } = resolve(&self.pool, &self.hosts);
+        self.resolved.store(Arc::new(pool));
+        self.public = None;
+        for host in self.active_hosts() {
+            let subject = problems::target_subject(&self.name, &host.name);
+            if let Some(error) = &host.error {
+                reporter.raise(problems::target_unresolved(&self.name, host, error));
+            } else {
+                reporter.clear(problems::TARGET_UNRESOLVED, &subject);
+            }
+            if truncated.contains(&host.name) {
+                reporter.raise(problems::target_truncated(&self.name, &host.name));
+            } else {
+                reporter.clear(problems::TARGET_TRUNCATED, &subject);
+            }
+        }
+    }
+
+    /// Returns the lookups of the host names that are not switched off.
+    fn active_hosts(&self) -> impl Iterator<Item = &HostStatus> {
+        let active = self.pool.targets.iter().filter(|it| !it.is_off);
+        active.filter_map(|it| self.lookup(it.source.host()?))
+    }
+
+    fn lookup(&self, name: &str) -> Option<&HostStatus> {
+        self.hosts.iter().find(|it| *it.name == *name)
     }
 
     /// Takes what is known now. Says whether its rows may be others.
@@ -115,7 +158,7 @@ impl Running {
         } else if was_all_down {
             reporter.clear(problems::ALL_DOWN, pool);
         }
-        if self.targets.is_empty() {
+        if self.targets.is_empty() && self.pool.is_public() {
             // This is normal during the first round of wan-address, which logs its own failures.
             reporter.raise_with(problems::no_address(pool), |_| {});
         } else if self.pool.is_public() {
@@ -139,10 +182,15 @@ impl Running {
     }
 
     /// What other servers are told. A name without addresses stays there as it is, so a
-    /// restart does not publish a backup while the public address is looked for.
+    /// restart does not publish a backup while the public address or a host name is looked up.
     pub(crate) fn wishes(&mut self, public: &Public) -> Vec<Wish> {
         let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
-        let is_waiting = listed().any(|it| it.tier == 0 && public.resolve(&[it.target]).is_empty());
+        let is_waiting = listed()
+            .filter(|it| it.tier == 0)
+            .any(|it| match &it.source {
+                AddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
+                AddressSource::Host(name) => self.lookup(name).is_none_or(HostStatus::is_pending),
+            });
         let addresses = if is_waiting {
             &[]
         } else {
@@ -164,7 +212,7 @@ impl Running {
         // Once a backup has filled the unknown family, what is there is no public address.
         let lacks_family =
             (public.v4.is_none() || public.v6.is_none()) && self.told.contains(&false);
-        if lacks_family && listed().any(|it| it.target == Target::Wan) {
+        if lacks_family && listed().any(|it| it.source.address() == Some(Target::Wan)) {
             wishes.iter_mut().for_each(Wish::leave_other_family);
         }
         wishes
@@ -193,24 +241,29 @@ impl Running {
                 .iter()
                 .map(|it| (it.status, cause(it)))
                 .collect(),
+            hosts: self.active_hosts().cloned().collect(),
         }
     }
 
     /// Has the addresses probed that its targets stand for.
     fn probe(&self, prober: &Prober, public: &Public) -> Vec<Probed> {
-        let pool = &self.pool;
+        let pool = self.resolved.load();
+        let addresses = |listed: &PoolTarget| public.resolve(listed.source.address().as_slice());
+        let off = pool.targets.iter().filter(|it| it.is_off);
+        let off: Vec<IpAddr> = off.flat_map(addresses).collect();
         let mut targets: Vec<Probed> = Vec::with_capacity(pool.targets.len());
         for listed in &pool.targets {
-            let checks = if listed.is_off { &[] } else { &pool.checks[..] };
-            for address in public.resolve(&[listed.target]) {
+            for address in addresses(listed) {
                 if targets.iter().any(|it| it.status.address == address) {
                     continue;
                 }
+                let is_off = off.contains(&address);
+                let checks = if is_off { &[] } else { &pool.checks[..] };
                 targets.push(Probed {
                     status: TargetStatus {
                         address,
                         tier: listed.tier,
-                        state: if listed.is_off { State::Off } else { State::Up },
+                        state: if is_off { State::Off } else { State::Up },
                         votes: Tally::default(),
                         is_in_doubt: false,
                     },

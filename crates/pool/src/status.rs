@@ -16,6 +16,22 @@ pub struct PoolStatus {
     pub is_all_down: bool,
     /// Its targets, each with the check that fails here and the cause.
     pub targets: Vec<(TargetStatus, Option<String>)>,
+    /// The host names among its targets, except those that are switched off.
+    pub hosts: Vec<HostStatus>,
+}
+
+/// The result of looking up a host name. It has neither addresses nor an error until the first
+/// lookup ends.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostStatus {
+    /// The host name.
+    pub name: Arc<str>,
+    /// The addresses of the last successful lookup, in ascending order.
+    pub addresses: Vec<IpAddr>,
+    /// Whether that lookup had more addresses than are used.
+    pub is_truncated: bool,
+    /// Why the latest lookup failed, if it did.
+    pub error: Option<String>,
 }
 
 /// How a target is.
@@ -44,6 +60,14 @@ pub enum State {
     Down,
     /// It was taken out by hand.
     Off,
+}
+
+// === impl HostStatus ===
+
+impl HostStatus {
+    pub(crate) fn is_pending(&self) -> bool {
+        self.addresses.is_empty() && self.error.is_none()
+    }
 }
 
 // === impl State ===

@@ -12,7 +12,9 @@ mod votes;
 mod wan;
 
 pub use check::{Check, CheckError, Http, Timing};
-pub use pool::{AllDown, Pool, PoolTarget, SHORT_TTL};
+pub use pool::{
+    AddressSource, AllDown, MAX_HOST_ADDRESSES, MAX_POOL_TARGETS, Pool, PoolTarget, SHORT_TTL,
+};
 pub use target::{Public, Target, alias};
 pub use votes::{Ballot, Count, MAX_VOTES, Tally};
 pub use wan::{HostAddress, PublicRecord, RecordState, WanProtocol, WanServer, WanSettings};

@@ -1,12 +1,13 @@
 //! A pool as it is configured.
 
 use std::net::IpAddr;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
 
 use crate::check::{Check, Timing};
-use crate::target::Target;
+use crate::target::{Target, alias};
 
 /// Names, and the addresses that they may have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,16 +33,25 @@ pub struct Pool {
 }
 
 /// One target of a pool.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolTarget {
-    /// The address.
-    pub target: Target,
+    /// Where its addresses come from.
+    pub source: AddressSource,
     /// 0 for `target`, and one more for each `backup`.
     pub tier: u8,
     /// How often it is first, compared with the others.
     pub weight: u8,
     /// Whether it was taken out by hand.
     pub is_off: bool,
+}
+
+/// The source of the addresses of a pool target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AddressSource {
+    /// An IP address, or a word for the public address.
+    Address(Target),
+    /// A host name in lower case. It ends in a dot only if it was written with one.
+    Host(Arc<str>),
 }
 
 /// What is answered when no target is up.
@@ -57,6 +67,12 @@ pub enum AllDown {
 
 /// The TTL of answers that may soon be others, in seconds.
 pub const SHORT_TTL: u32 = 5;
+
+/// The maximum number of targets in a pool, both as written and after host names are resolved.
+pub const MAX_POOL_TARGETS: u8 = 128;
+
+/// The maximum number of addresses that a pool takes from one host name.
+pub const MAX_HOST_ADDRESSES: usize = 32;
 
 // === impl Pool ===
 
@@ -81,6 +97,21 @@ impl Pool {
         self.weights().any(|(target, _)| target.is_public())
     }
 
+    /// Returns the host names among the targets.
+    pub fn hosts(&self) -> impl Iterator<Item = &Arc<str>> + Clone {
+        self.targets.iter().filter_map(|it| it.source.host())
+    }
+
+    /// Returns whether any target is a host name.
+    pub fn has_hosts(&self) -> bool {
+        self.hosts().next().is_some()
+    }
+
+    /// Returns the number of targets, counting each host name as [`MAX_HOST_ADDRESSES`].
+    pub fn capacity(&self) -> usize {
+        self.targets.len() + self.hosts().count() * (MAX_HOST_ADDRESSES - 1)
+    }
+
     /// Whether the addresses of each answer have to be drawn.
     pub fn draws(&self) -> bool {
         let mut weights = self.targets.iter().map(|it| it.weight);
@@ -89,7 +120,8 @@ impl Pool {
     }
 
     /// The addresses of one answer: one that is drawn by weight, and those that follow it in
-    /// the list. `None` if they are not addresses of this pool.
+    /// the list. `None` if they are not addresses of this pool. Host names match no address, so
+    /// they have to be replaced by their addresses first.
     pub fn draw(&self, addresses: &[IpAddr], random: u32) -> Option<Vec<IpAddr>> {
         let mut listed: Vec<(usize, IpAddr, u32)> = Vec::with_capacity(addresses.len());
         for &address in addresses {
@@ -128,8 +160,51 @@ impl Pool {
             AllDown::Instead(targets) => &targets[..],
             AllDown::All | AllDown::Last => &[],
         };
-        let listed = self.targets.iter().map(|it| (it.target, it.weight));
+        let listed = self
+            .targets
+            .iter()
+            .filter_map(|it| Some((it.source.address()?, it.weight)));
         listed.chain(instead.iter().map(|target| (*target, 1)))
+    }
+}
+
+// === impl AddressSource ===
+
+impl AddressSource {
+    /// Returns the address, unless this is a host name.
+    pub fn address(&self) -> Option<Target> {
+        match self {
+            Self::Address(target) => Some(*target),
+            Self::Host(_) => None,
+        }
+    }
+
+    /// Returns the host name, if this is one.
+    pub fn host(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::Address(_) => None,
+            Self::Host(host) => Some(host),
+        }
+    }
+}
+
+impl FromStr for AddressSource {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Ok(target) = text.parse() {
+            return Ok(Self::Address(target));
+        }
+        let mut host = alias(text)
+            .ok_or(
+                "write an IP address or a host name without a port, wan, wan4, wan6 or wan6+::53",
+            )?
+            .to_string();
+        // A final dot makes the system's resolver skip its search list.
+        if !text.ends_with('.') {
+            host.pop();
+        }
+        Ok(Self::Host(host.into()))
     }
 }
 
@@ -141,7 +216,7 @@ mod tests {
     fn the_first_address_is_drawn_by_weight_and_the_others_follow_it() {
         let address = |last: u8| IpAddr::from([192, 0, 2, last]);
         let target = |(last, weight)| PoolTarget {
-            target: Target::Fixed(address(last)),
+            source: AddressSource::Address(Target::Fixed(address(last))),
             tier: 0,
             weight,
             is_off: false,

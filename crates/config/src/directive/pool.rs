@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::{AllDown, Check, Pool, PoolTarget, Target};
+use portolan_target::{AddressSource, AllDown, Check, MAX_POOL_TARGETS, Pool, PoolTarget, Target};
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
@@ -21,8 +21,8 @@ pub(crate) const FORM: Form = Form::new("pool NAME...")
     .shaped(Shape::Tables)
     .arguments(&[Part::words("names")])
     .properties(&[
-        Property::tables("target ADDRESS... [weight N] [off]", TARGET),
-        Property::tables("backup ADDRESS... [weight N] [off]", TARGET),
+        Property::tables("target ADDRESS|HOST... [weight N] [off]", TARGET),
+        Property::tables("backup ADDRESS|HOST... [weight N] [off]", TARGET),
         Property::tables(
             "check tcp|http|https|dns PORT[/PATH] [OPTION...]",
             &[
@@ -52,9 +52,6 @@ const TARGET: &[Part] = &[
     Part::named("weight"),
     Part::flag("off"),
 ];
-
-/// Most targets of a pool.
-const MAX_ADDRESSES: u8 = 128;
 
 /// Most checks of a pool.
 const MAX_CHECKS: usize = 8;
@@ -111,6 +108,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             draft.read(words).inspect_err(|_| is_sound = false)
         });
         if is_sound && draft.pool.checks.is_empty() {
+            // The interval also says how often host names are looked up.
+            idle.retain(|(_, property)| property != "interval" || !draft.pool.has_hosts());
             for (position, property) in idle {
                 let message = format!(
                     "'{property}' without 'check': no target is ever found down; add one, such as 'check tcp 80'"
@@ -154,18 +153,15 @@ impl Draft {
             "fall" => pool.timing.fall = read_number(words, 100)?,
             "ttl" => pool.ttl = read_ttl(words)?,
             "answer" if takes(words, "all") => pool.answer = None,
-            "answer" => pool.answer = Some(read_number(words, MAX_ADDRESSES)?),
-            "min_up" => pool.min_up = read_number(words, MAX_ADDRESSES)?,
+            "answer" => pool.answer = Some(read_number(words, MAX_POOL_TARGETS)?),
+            "min_up" => pool.min_up = read_number(words, MAX_POOL_TARGETS)?,
             "agree" if takes(words, "local") => pool.agree = None,
             "agree" => pool.agree = Some(read_number(words, 100)?),
             "all_down" if takes(words, "all") => pool.all_down = AllDown::All,
             "all_down" if takes(words, "last") => pool.all_down = AllDown::Last,
             "all_down" if takes(words, "nodata") => pool.all_down = AllDown::Instead(Vec::new()),
             "all_down" => {
-                let targets = words
-                    .some()?
-                    .iter()
-                    .map(|token| target_of(words, token, "; or all, last or nodata"));
+                let targets = words.some()?.iter().map(|token| fallback_of(words, token));
                 pool.all_down = AllDown::Instead(targets.collect::<Result<_, _>>()?);
             }
             _ => return Err(words.unknown_property()),
@@ -173,14 +169,22 @@ impl Draft {
         Ok(())
     }
 
-    /// Reads `ADDRESS... [weight N] [off]`.
+    /// Reads `ADDRESS|HOST... [weight N] [off]`.
     fn read_targets(&mut self, words: &mut Words<'_>, tier: u8) -> Result<(), ConfigError> {
-        let mut tokens = vec![words.expect()?];
+        let first = words.expect()?;
+        if matches!(&*first.text, "weight" | "off") {
+            let message = format!("write an address or a host name before '{}'", first.text);
+            return Err(words.error_at(first, message));
+        }
+        let mut tokens = vec![first];
         while words
             .peek()
             .is_some_and(|it| !matches!(&*it.text, "weight" | "off"))
         {
-            tokens.push(words.expect()?);
+            // The first word may be the name of a property: a service can be called `backup`.
+            let token = words.expect()?;
+            refuse_property(words, token)?;
+            tokens.push(token);
         }
         let weight = if takes(words, "weight") {
             read_number(words, u8::MAX)?
@@ -194,23 +198,23 @@ impl Draft {
             &mut self.pool.targets
         };
         for token in tokens {
-            let target = target_of(words, token, "")?;
-            if listed.iter().any(|it| it.target == target) {
+            let source = source_of(words, token)?;
+            if listed.iter().any(|it| it.source == source) {
                 return Err(words.error_at(
                     token,
                     format!("{} is in this pool already: leave one out", token.text),
                 ));
             }
-            if listed.len() >= MAX_ADDRESSES.into() {
+            if listed.len() >= MAX_POOL_TARGETS.into() {
                 return Err(words.error_at(
                     token,
-                    format!("a pool may have {MAX_ADDRESSES} targets: leave some out"),
+                    format!("a pool may have {MAX_POOL_TARGETS} targets: leave some out"),
                 ));
             }
             insert(
                 listed,
                 PoolTarget {
-                    target,
+                    source,
                     tier,
                     weight,
                     is_off,
@@ -249,7 +253,7 @@ impl Draft {
     fn finish(self) -> Result<Pool, &'static str> {
         let mut pool = self.pool;
         for off in self.off {
-            match pool.targets.iter_mut().find(|it| it.target == off.target) {
+            match pool.targets.iter_mut().find(|it| it.source == off.source) {
                 Some(listed) => listed.is_off = true,
                 None => insert(&mut pool.targets, off),
             }
@@ -257,7 +261,7 @@ impl Draft {
         if pool.targets.first().is_none_or(|first| first.tier > 0) {
             return Err("the pool has no target: write 'target ADDRESS' into its braces");
         }
-        if pool.targets.len() < pool.min_up.into() {
+        if pool.capacity() < pool.min_up.into() {
             return Err("min_up is more than the pool has targets: lower it");
         }
         pool.timing = pool.timing.with_timeout(self.timeout)?;
@@ -306,14 +310,37 @@ fn name_of(text: &str, zones: &[Name]) -> Result<Name, String> {
     Ok(name)
 }
 
-/// The target that a word is. `others` names what else may stand there.
-fn target_of(words: &Words<'_>, token: &Token, others: &str) -> Result<Target, ConfigError> {
-    let target = match token.text.parse() {
-        Ok(Target::Fixed(it)) if it.is_unspecified() || it.is_multicast() => {
+/// Parses a word of `target` or `backup`.
+fn source_of(words: &Words<'_>, token: &Token) -> Result<AddressSource, ConfigError> {
+    let source = token.text.parse().and_then(|source| match source {
+        AddressSource::Address(target) => unicast(target).map(AddressSource::Address),
+        host @ AddressSource::Host(_) => Ok(host),
+    });
+    source.map_err(|remedy| words.error_at(token, format!("'{}': {remedy}", token.text)))
+}
+
+/// Parses an address of `all_down`.
+fn fallback_of(words: &Words<'_>, token: &Token) -> Result<Target, ConfigError> {
+    refuse_property(words, token)?;
+    token.text.parse().and_then(unicast).map_err(|remedy| {
+        let message = format!("'{}': {remedy}; or all, last or nodata", token.text);
+        words.error_at(token, message)
+    })
+}
+
+fn unicast(target: Target) -> Result<Target, &'static str> {
+    match target {
+        Target::Fixed(it) if it.is_unspecified() || it.is_multicast() => {
             Err("write the address of one host")
         }
-        Err(_) if FORM.has_property(&token.text) => Err("write it on a line of its own"),
-        target => target,
-    };
-    target.map_err(|remedy| words.error_at(token, format!("'{}': {remedy}{others}", token.text)))
+        _ => Ok(target),
+    }
+}
+
+fn refuse_property(words: &Words<'_>, token: &Token) -> Result<(), ConfigError> {
+    if FORM.has_property(&token.text) {
+        let message = format!("'{}': write it on a line of its own", token.text);
+        return Err(words.error_at(token, message));
+    }
+    Ok(())
 }

@@ -1,5 +1,7 @@
 //! The bound on all pools together.
 
+use portolan_target::MAX_HOST_ADDRESSES;
+
 use crate::diagnostic::{ConfigError, Sink};
 use crate::directive::ServerBlock;
 use crate::position::Located;
@@ -8,10 +10,12 @@ use crate::position::Located;
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
     let mut count = 0;
     for pool in blocks.iter().flat_map(|block| &block.pool) {
-        count += pool.targets.len();
+        count += pool.capacity();
         if count > MAX_TARGETS {
-            let message =
-                format!("all pools together may have {MAX_TARGETS} targets: leave some out");
+            let message = format!(
+                "all pools together may have {MAX_TARGETS} targets, where a host name counts as \
+                 {MAX_HOST_ADDRESSES}: leave some out"
+            );
             return sink.error(ConfigError::plugin("pool", &pool.position, message));
         }
     }

@@ -7,7 +7,7 @@ use crate::support::{assert_refused, in_root, stanza};
 #[test]
 fn every_property_means_the_same_in_toml() {
     let text = in_root(
-        "pool a.org *.a.org { backup wan6+::53 ; target 192.0.2.1 wan4 weight 3 ; target wan6+::53 off ; \
+        "pool a.org *.a.org { backup wan6+::53 ; target 192.0.2.1 wan4 web_1 db.example. weight 3 ; target wan6+::53 off ; \
          check https 443/up status 200-299 host b.org body \"all well\" insecure ; check dns 53 a.org SOA ; \
          interval 5s ; timeout 1s ; rise 1 ; fall 4 ; ttl 9 ; answer 2 ; min_up 2 ; all_down wan ; agree local } ; \
          wan-address { http https://a.org?format=json ; stun a.org [::1]:1 ; stun_tcp ::1 ; interface ppp0 ; \
@@ -35,10 +35,33 @@ fn off_takes_out_a_target_of_another_line() {
 }
 
 #[test]
+fn a_host_name_is_a_target_and_may_satisfy_min_up_alone() {
+    let block = stanza("pool a.org { target Web_1 db.example. ; backup backup ; min_up 5 }");
+    let hosts: Vec<&str> = block.pool[0].hosts().map(|it| &**it).collect();
+    assert_eq!(hosts, ["web_1", "db.example.", "backup"]);
+}
+
+#[test]
+fn a_host_name_counts_as_32_targets_of_all_pools() {
+    let pools = |count: usize| {
+        let pools = (0..count).map(|n| format!("pool p{n}.a.org {{ target web }}"));
+        pools.collect::<Vec<_>>().join(" ; ")
+    };
+    assert_eq!(stanza(&pools(312)).pool.len(), 312);
+    assert_refused(&in_root(&pools(313)), &["a host name counts as 32"]);
+}
+
+#[test]
 fn mistakes_are_told_with_a_remedy() {
     for (property, remedy) in [
         ("target 192.0.2.2:80", "without a port"),
         ("target 192.0.2.2 check tcp 80", "a line of its own"),
+        ("target web:80", "without a port"),
+        ("target 192.0.2", "an IP address or a host name"),
+        ("target *.a.org", "an IP address or a host name"),
+        ("target off", "before 'off'"),
+        ("target web WEB", "in this pool already"),
+        ("all_down web", "write an IP address"),
         ("backup 192.0.2.1", "in this pool already"),
         ("backup 192.0.2.2 weight 0", "1 to 255"),
         ("check exec true", "tcp, http, https and dns"),

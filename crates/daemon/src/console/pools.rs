@@ -1,6 +1,6 @@
 //! Pools and checks in the API.
 
-use portolan_console::{Explanation, List, PoolItem, TargetItem};
+use portolan_console::{Explanation, HostItem, List, PoolItem, TargetItem};
 use portolan_docker::FailingCheck;
 use portolan_pool::PoolStatus;
 use portolan_table::{Reason, Source};
@@ -115,7 +115,13 @@ fn item(pool: PoolStatus) -> PoolItem {
         votes_down: target.votes.down.into(),
         cause,
     });
+    let hosts = pool.hosts.into_iter().map(|host| HostItem {
+        name: host.name.to_string(),
+        addresses: host.addresses.iter().map(ToString::to_string).collect(),
+        error: host.error,
+    });
     PoolItem {
+        hosts: hosts.collect(),
         name: pool.name.to_string(),
         container: false,
         addresses: pool.addresses.iter().map(ToString::to_string).collect(),
@@ -148,6 +154,7 @@ fn container(checks: &[FailingCheck]) -> Option<PoolItem> {
         container: true,
         addresses: Vec::new(),
         all_down: false,
+        hosts: Vec::new(),
         targets: targets.collect(),
     })
 }

@@ -106,6 +106,9 @@ impl<'a> Build<'a> {
         let sources = local.running(&before.sources, &self.next.lasting.sources);
         let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
         let gateways = gateways.filter(|it| !it.config().publish_only).collect();
+        let pools = sources
+            .iter()
+            .find_map(|it| it.shown().tellers.pools().cloned());
         let publishers = publish::planned(block, &sources);
         self.next.publishers.extend(publishers);
         let (caches, stop) = (&mut self.next.lasting.caches, &self.next.stop);
@@ -117,6 +120,7 @@ impl<'a> Build<'a> {
             zones: &self.parts.zones,
             transfers: &self.parts.transfers,
             keys: Arc::clone(&self.keys),
+            pools: pools.map(|it| it.resolved()).unwrap_or_default(),
             begun: &self.next.begun,
         };
         let directive = block.docker_cluster.as_deref();

@@ -5,7 +5,9 @@ use std::hash::BuildHasher as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use arc_swap::Guard;
 use portolan_config::ServerBlock;
+use portolan_pool::SharedPool;
 use portolan_proto::{Message, Name, Rcode, Rdata, Reply, ReplyRecord, Rtype, Section};
 use portolan_server::{Finisher, Request};
 use portolan_target::{Pool, SHORT_TTL};
@@ -17,12 +19,13 @@ use crate::zones_at_work::has_zones;
 
 /// The pools of a block, by name.
 #[derive(Debug)]
-struct Draw(HashMap<Name, Arc<Pool>>);
+struct Draw(HashMap<Name, SharedPool>);
 
 /// The finisher of a block, if its pools need one: without it the block keeps the short way.
-pub(super) fn finisher(block: &ServerBlock) -> Option<Arc<dyn Finisher>> {
+pub(super) fn finisher(block: &ServerBlock, resolved: &[SharedPool]) -> Option<Arc<dyn Finisher>> {
     let has_zones = block.handlers().into_iter().any(has_zones);
-    let may_be_empty = |pool: &Pool| !pool.checks.is_empty() || pool.is_public();
+    let may_be_empty =
+        |pool: &Pool| !pool.checks.is_empty() || pool.is_public() || pool.has_hosts();
     if !block
         .pool
         .iter()
@@ -31,8 +34,8 @@ pub(super) fn finisher(block: &ServerBlock) -> Option<Arc<dyn Finisher>> {
         return None;
     }
     let (aliases, mut pools) = (aliases(block), HashMap::new());
-    for pool in block.pool.iter().map(|it| &it.value) {
-        for name in &pool.names {
+    for pool in resolved {
+        for name in &pool.load().names {
             pools.insert(name.clone(), Arc::clone(pool));
             for other in aliases
                 .iter()
@@ -49,11 +52,12 @@ pub(super) fn finisher(block: &ServerBlock) -> Option<Arc<dyn Finisher>> {
 
 impl Draw {
     /// The pool that has a name, or the closest wildcard above it.
-    fn find(&self, name: &Name) -> Option<&Arc<Pool>> {
-        self.0.get(name).or_else(|| {
+    fn find(&self, name: &Name) -> Option<Guard<Arc<Pool>>> {
+        let pool = self.0.get(name).or_else(|| {
             let mut above = std::iter::successors(name.parent(), Name::parent);
             above.find_map(|name| self.0.get(&name.wildcard_child()?))
-        })
+        });
+        pool.map(|pool| pool.load())
     }
 }
 
@@ -79,7 +83,7 @@ impl Finisher for Draw {
             response.cap_ttls(Section::Authority, SHORT_TTL);
         } else if count > 1 && pool.draws() {
             let mut reply = Reply::of(response);
-            draw(pool, &mut reply, query.qtype, rand::random());
+            draw(&pool, &mut reply, query.qtype, rand::random());
             if let Some(drawn) = reply.to_message(query.question) {
                 *response = drawn;
             }
@@ -111,7 +115,7 @@ impl Finisher for Draw {
         {
             // A query that has waited for a signature begins anew, and has to draw the same.
             let hash = self.0.hasher().hash_one((query.id, request.client));
-            draw(pool, reply, query.qtype, (hash >> 32) as u32);
+            draw(&pool, reply, query.qtype, (hash >> 32) as u32);
         }
     }
 }

@@ -1,0 +1,190 @@
+//! Periodic lookups of the host names that pools have as targets.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_target::{MAX_HOST_ADDRESSES, Pool};
+use tokio::net::lookup_host;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::status::HostStatus;
+
+/// The latest result for each host name of a server block.
+pub(crate) type Hosts = BTreeMap<Arc<str>, HostStatus>;
+
+/// The maximum number of lookups in progress in the process. Each occupies a thread.
+pub(crate) const MAX_LOOKUPS: usize = 32;
+
+/// The time after which a lookup is reported as failed. A later result is still used.
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+
+const MAX_INTERVAL: Duration = Duration::from_mins(1);
+
+/// The delay after a failed lookup. It doubles with each further failure, up to the interval.
+const FIRST_RETRY: Duration = Duration::from_millis(500);
+
+/// Starts a task for each host name of `pools`. Dropping the set stops them.
+pub(crate) fn spawn_lookups(
+    pools: &[Arc<Pool>],
+    hosts: &watch::Sender<Hosts>,
+    permits: &Arc<Semaphore>,
+) -> JoinSet<()> {
+    let mut intervals = BTreeMap::new();
+    for pool in pools {
+        for name in pool.hosts() {
+            let interval = intervals.entry(name).or_insert(MAX_INTERVAL);
+            *interval = pool.timing.interval.clamp(MIN_INTERVAL, *interval);
+        }
+    }
+    let mut tasks = JoinSet::new();
+    for (name, interval) in intervals {
+        let (host, permits) = (Arc::clone(name), Arc::clone(permits));
+        let lookup = move || system_lookup(Arc::clone(&host), Arc::clone(&permits));
+        tasks.spawn(follow(Arc::clone(name), interval, hosts.clone(), lookup));
+    }
+    tasks
+}
+
+/// Queries the system's resolver, because only it knows `/etc/hosts` and the names of containers.
+async fn system_lookup(name: Arc<str>, permits: Arc<Semaphore>) -> io::Result<Vec<IpAddr>> {
+    let _permit = permits.acquire().await.map_err(io::Error::other)?;
+    Ok(lookup_host((&*name, 0)).await?.map(|it| it.ip()).collect())
+}
+
+async fn follow<F: Future<Output = io::Result<Vec<IpAddr>>>>(
+    name: Arc<str>,
+    interval: Duration,
+    hosts: watch::Sender<Hosts>,
+    lookup: impl Fn() -> F,
+) {
+    let store = |result| {
+        let addresses = usable(result);
+        let is_ok = addresses.is_ok();
+        hosts.send_if_modified(|all| all.get_mut(&name).is_some_and(|it| update(it, addresses)));
+        is_ok
+    };
+    let mut retry = FIRST_RETRY;
+    loop {
+        // The system's resolver cannot be cancelled, so a second lookup would only take a second
+        // thread.
+        let mut pending = pin!(lookup());
+        let result = match timeout(TIMEOUT, &mut pending).await {
+            Ok(result) => result,
+            Err(_) => {
+                store(Err(io::Error::other("the system's resolver timed out")));
+                pending.await
+            }
+        };
+        if store(result) {
+            retry = FIRST_RETRY;
+            sleep(interval).await;
+        } else {
+            sleep(retry).await;
+            retry = (retry * 2).min(interval);
+        }
+    }
+}
+
+/// Returns the addresses that may be probed and served, sorted and without duplicates.
+fn usable(result: io::Result<Vec<IpAddr>>) -> Result<Vec<IpAddr>, String> {
+    let found = result.map_err(|error| error.to_string())?;
+    let mut addresses: Vec<IpAddr> = found.iter().map(IpAddr::to_canonical).collect();
+    // Blocklists answer with the unspecified address, and metadata services are link-local.
+    addresses.retain(|address| {
+        let is_link_local = match address {
+            IpAddr::V4(v4) => v4.is_link_local(),
+            IpAddr::V6(v6) => v6.is_unicast_link_local(),
+        };
+        !(is_link_local || address.is_unspecified() || address.is_multicast())
+    });
+    if addresses.is_empty() {
+        return Err("it has only link-local, multicast or unspecified addresses".to_owned());
+    }
+    addresses.sort_unstable();
+    addresses.dedup();
+    Ok(addresses)
+}
+
+/// Applies the result of a lookup, and returns whether anything changed.
+fn update(host: &mut HostStatus, result: Result<Vec<IpAddr>, String>) -> bool {
+    let before = host.clone();
+    match result {
+        Ok(mut addresses) => {
+            host.is_truncated = addresses.len() > MAX_HOST_ADDRESSES;
+            addresses.truncate(MAX_HOST_ADDRESSES);
+            (host.addresses, host.error) = (addresses, None);
+        }
+        Err(error) => host.error = Some(error),
+    }
+    if host.addresses != before.addresses && !before.is_pending() {
+        tracing::info!(plugin = "pool", host = &*host.name, addresses = ?host.addresses, "target addresses changed");
+    }
+    *host != before
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU8, Ordering};
+
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[test]
+    fn addresses_that_no_client_can_use_are_left_out() {
+        let parse = |text: &str| {
+            text.split(' ')
+                .map(|it| it.parse().unwrap())
+                .collect::<Vec<_>>()
+        };
+        let unusable = "0.0.0.0 :: 169.254.0.1 ::ffff:169.254.0.1 fe80::1 224.0.0.1";
+        assert!(usable(Ok(parse(unusable))).is_err());
+        let mixed = parse(&format!("2001:db8::1 {unusable} 192.0.2.1 192.0.2.1"));
+        assert_eq!(usable(Ok(mixed)), Ok(parse("192.0.2.1 2001:db8::1")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_lookups_back_off_and_a_slow_one_is_reported_but_not_repeated() {
+        let name: Arc<str> = "web".into();
+        let (sender, mut hosts) =
+            watch::channel(Hosts::from([(Arc::clone(&name), HostStatus::default())]));
+        let count = AtomicU8::new(0);
+        let lookup = || async {
+            let round = count.fetch_add(1, Ordering::Relaxed);
+            match round {
+                1..=3 => return Err(io::Error::other("not found")),
+                5 => sleep(Duration::from_secs(30)).await,
+                _ => {}
+            }
+            Ok(vec![IpAddr::from([192, 0, 2, round])])
+        };
+        let observe = async {
+            let start = Instant::now();
+            for (milliseconds, round, is_failing) in [
+                (0, 0, false),
+                (10_000, 0, true),
+                (13_500, 4, false),
+                (27_500, 4, true),
+                (53_500, 5, false),
+            ] {
+                hosts.changed().await.unwrap();
+                let host = hosts.borrow()["web"].clone();
+                assert_eq!(start.elapsed().as_millis(), milliseconds);
+                assert_eq!(host.addresses, [IpAddr::from([192, 0, 2, round])]);
+                assert_eq!(host.error.is_some(), is_failing);
+            }
+        };
+        tokio::select! {
+            () = follow(name, Duration::from_secs(10), sender, lookup) => unreachable!(),
+            () = observe => {}
+        }
+    }
+}
