@@ -6,6 +6,7 @@ mod compact;
 mod explain;
 pub(crate) mod keys;
 mod mistakes;
+mod pem;
 mod pools;
 mod rollover;
 mod secondaries;

@@ -4,6 +4,7 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
 
+use super::host_names::with_hosts;
 use super::service::Service;
 use super::site::{addresses, await_addresses};
 use crate::cli::site::{Ended, Site, run};
@@ -15,7 +16,7 @@ fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<(
     let imported = import(&format!(
         r#"{{"www":{{"ips":["127.0.0.2","127.0.0.3"],"health_port":{port}}},"static":["192.0.2.7"]}}
         --alias-zones ["example.net"] --port 5301 --test-min-interval 1 --test-timeout 1
-        --log-level debug --priv-key-path key.pem --priv-key-alg RSASHA256"#
+        --log-level debug --priv-key-path key.pem --priv-key-alg ED448"#
     ))?;
     imported.ensure_code(0)?;
     ensure!(imported.stderr.contains("not signed") && imported.stdout.contains("debug"));
@@ -43,10 +44,40 @@ fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<(
 }
 
 #[test]
+fn host_names_and_addresses_with_leading_zeros_become_targets() -> anyhow::Result<()> {
+    let imported = import(r#"{"www":{"ips":["192.0.2.010","Web_1","backup"],"health_port":80}}"#)?;
+    imported.ensure_code(0)?;
+    with_hosts(
+        "127.0.0.2 web_1\n127.0.0.3 backup",
+        &imported.stdout.replace(":53053", ":@dns"),
+        |site| {
+            ensure!(addresses(site, "www")? == "127.0.0.2 127.0.0.3 192.0.2.10");
+            Ok(())
+        },
+    )
+}
+
+#[test]
+fn a_key_that_is_not_there_yet_is_kept_with_a_warning() -> anyhow::Result<()> {
+    let imported = import("{} --priv-key-path keys/private.pem")?;
+    imported.ensure_code(0)?;
+    ensure!(
+        imported
+            .stdout
+            .contains(r#"pem_key "keys/private.pem" RSASHA256"#),
+        "{imported:?}"
+    );
+    ensure!(imported.stderr.contains("will not start"), "{imported:?}");
+    Ok(())
+}
+
+#[test]
 fn a_mistake_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
     for (resolutions, remedy) in [
         ("{www:[]}", "single quotes"),
         (r#"{"www":["192.0.2"]}"#, "no address"),
+        (r#"{"www":["192.0.2.1","off"]}"#, "no usable host name"),
+        (r#"{"www":["wan"]}"#, "no usable host name"),
         (r#"{"www":{"ips":["192.0.2.1"],"port":80}}"#, "health_port"),
         (r#"{"a}":["192.0.2.1"]}"#, "a}"),
     ] {

@@ -86,6 +86,7 @@ pub use directive::console::ConsolePlace;
 pub use directive::console::ConsoleToken;
 pub use directive::dns64::Dns64;
 pub use directive::dnssec::Dnssec;
+pub use directive::dnssec::DnssecKey;
 pub use directive::dnstap::Dnstap;
 pub use directive::dnstap::DnstapEndpoint;
 pub use directive::docker_cluster::Cluster;

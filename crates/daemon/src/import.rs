@@ -3,10 +3,13 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use portolan_config::{Config, DnssecKey};
 use portolan_proto::Name;
+use portolan_target::{AddressSource, Target};
 use serde_json::Value;
 
 use crate::cli::HealthyFlags;
+use crate::dnssec::KeyFiles;
 use crate::terminal::complain;
 
 /// The Corefile that does what the flags say. Its warnings go to standard error.
@@ -35,17 +38,7 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
         let pool = flags.pool(&format!("{label}.{zone}"), entry);
         lines.extend(pool.with_context(|| format!("--zone-resolutions: {label:?}"))?);
     }
-    if flags.priv_key_path.is_some() {
-        complain(
-            "the key is not taken over, so the zone is not signed: see the comment in the Corefile",
-        );
-        lines.push(format!(
-            "    # To sign the zone, run 'dnssec-keygen -a 13 -f KSK {zone}' and name the key:"
-        ));
-        lines.push(format!(
-            "    # dnssec {zone} {{ key file K{zone}.+013+NNNNN }}"
-        ));
-    }
+    lines.extend(flags.dnssec(&zone).context("--priv-key-path")?);
     if flags
         .log_level
         .as_ref()
@@ -60,19 +53,49 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
         default_port: None,
         env: &|_: &str| None,
     };
-    let loaded = portolan_config::load_corefile("Corefile", &text, &options);
-    for warning in loaded
-        .map_err(|errors| anyhow!("the flags give no valid Corefile:\n{text}\n{errors}"))?
-        .warnings
-    {
+    let loaded = portolan_config::load_corefile("Corefile", &text, &options)
+        .map_err(|errors| anyhow!("the flags give no valid Corefile:\n{text}\n{errors}"))?;
+    for warning in &loaded.warnings {
         complain(&warning.to_string());
     }
+    check_key(&loaded.config);
     Ok(text)
 }
 
 // === impl HealthyFlags ===
 
 impl HealthyFlags {
+    /// Returns the lines that sign the zone with the key of a-healthy-dns, if it has one.
+    fn dnssec(&self, zone: &str) -> anyhow::Result<Vec<String>> {
+        let Some(path) = self.priv_key_path.as_deref().filter(|it| !it.is_empty()) else {
+            return Ok(Vec::new());
+        };
+        let algorithm = self.priv_key_alg.as_deref().filter(|it| !it.is_empty());
+        let algorithm = algorithm.unwrap_or("RSASHA256");
+        if DnssecKey::algorithm(algorithm).is_none() {
+            complain(&format!(
+                "Portolan cannot sign with the algorithm {algorithm:?}, so the zone is not signed. \
+                 Remove its DS record from the parent zone before you switch, or validating \
+                 resolvers will reject the zone."
+            ));
+            return Ok(vec![
+                format!(
+                    "    # To sign the zone, run 'dnssec-keygen -a 13 -f KSK {zone}' and name the key:"
+                ),
+                format!("    # dnssec {zone} {{ key file K{zone}.+013+NNNNN }}"),
+            ]);
+        }
+        ensure!(
+            !path.contains(|it: char| it.is_control() || "\"\\{}".contains(it)),
+            "the path contains a quote, a backslash, a brace or a control character: rename the file"
+        );
+        Ok(vec![
+            "    dnssec {".to_owned(),
+            format!("        pem_key \"{path}\" {algorithm}"),
+            "    }".to_owned(),
+        ])
+    }
+
     /// The lines of one pool.
     fn pool(&self, owner: &str, entry: &Value) -> anyhow::Result<Vec<String>> {
         let mut keys = entry
@@ -89,20 +112,19 @@ impl HealthyFlags {
             .filter(|it| !it.is_empty());
         let mut addresses = Vec::new();
         for item in listed.context(r#"write a list of addresses, such as ["192.0.2.1"]"#)? {
-            let address = item
-                .as_str()
-                .and_then(|text| text.trim().parse::<IpAddr>().ok());
-            let address = address
-                .with_context(|| format!("{item} is no address such as \"192.0.2.1\""))?
-                .to_string();
+            let address = item.as_str().and_then(|text| target(text.trim()));
+            let address = address.with_context(|| {
+                format!("{item} is no address such as \"192.0.2.1\" and no usable host name")
+            })?;
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
         }
-        let mut lines = vec![
-            format!("    pool {} {{", name(owner)?),
-            format!("        target {}", addresses.join(" ")),
-        ];
+        let mut lines = vec![format!("    pool {} {{", name(owner)?)];
+        // On a line of its own, a host name such as `backup` is not taken for a property.
+        let is_address = |it: &String| it.parse::<IpAddr>().is_ok();
+        let groups = addresses.chunk_by(|one, next| is_address(one) && is_address(next));
+        lines.extend(groups.map(|group| format!("        target {}", group.join(" "))));
         if !entry["health_port"].is_null() {
             let port = entry["health_port"]
                 .as_u64()
@@ -118,6 +140,36 @@ impl HealthyFlags {
         }
         lines.push("    }".to_owned());
         Ok(lines)
+    }
+}
+
+/// Warns if the key cannot be used. That is no error, because the path may be one in a container.
+fn check_key(config: &Config) {
+    for dnssec in config.blocks.iter().filter_map(|it| it.dnssec.as_ref()) {
+        for error in dnssec
+            .keys
+            .iter()
+            .filter_map(|key| KeyFiles::read(key, dnssec).err())
+        {
+            complain(&format!(
+                "the server will not start until it can use the key: {error}"
+            ));
+        }
+    }
+}
+
+/// Returns an address or a host name as a Corefile has it.
+fn target(text: &str) -> Option<String> {
+    // a-healthy-dns reads the numbers of an IPv4 address as decimal, even with leading zeros.
+    let octets: Option<Vec<u8>> = text.split('.').map(|it| it.parse().ok()).collect();
+    if let Some(Ok(octets)) = octets.map(<[u8; 4]>::try_from) {
+        return Some(IpAddr::from(octets).to_string());
+    }
+    match text.parse().ok()? {
+        AddressSource::Address(Target::Fixed(address)) => Some(address.to_string()),
+        // These words and `wan` have another meaning in a line of targets.
+        AddressSource::Host(host) if !matches!(&*host, "off" | "weight") => Some(host.to_string()),
+        _ => None,
     }
 }
 

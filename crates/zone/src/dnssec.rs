@@ -16,6 +16,7 @@ mod inactive;
 mod key;
 mod key_file;
 pub(crate) mod nsec;
+mod pem;
 pub(crate) mod reply;
 mod signed;
 pub(crate) mod signer;

@@ -20,6 +20,10 @@ pub(crate) const FORM: Form = Form::new("dnssec [ZONES...]")
     .arguments(&[Part::words("zones")])
     .properties(&[
         Property::choice("key file KEY..."),
+        Property::tables(
+            "pem_key FILE ALGORITHM",
+            &[Part::word("file"), Part::word("algorithm")],
+        ),
         Property::word("denial nsec|compact"),
         Property::flag("cds"),
         Property::word("cache_capacity CAPACITY"),
@@ -30,14 +34,47 @@ pub(crate) const FORM: Form = Form::new("dnssec [ZONES...]")
 pub struct Dnssec {
     /// The zones within these are signed. Default the block's.
     pub zones: Vec<Name>,
-    /// The files of each key, without `.key` and `.private`; at least one.
-    pub keys: Vec<Located<PathBuf>>,
+    /// The keys; at least one.
+    pub keys: Vec<Located<DnssecKey>>,
     /// Whether denials are compact (RFC 9824). By default they come from the NSEC chain.
     pub is_compact: bool,
     /// Whether the zones have CDS and CDNSKEY records. Default no.
     pub has_cds: bool,
     /// How many signatures are kept beyond one for each record. Default 10000.
     pub cache_capacity: u32,
+}
+
+/// The location and format of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DnssecKey {
+    /// The PEM file, or the path of BIND's two files without `.key` and `.private`.
+    pub path: PathBuf,
+    /// The number of the algorithm, if the key is in a PEM file.
+    pub pem_algorithm: Option<u8>,
+}
+
+/// The mnemonics and numbers of the algorithms that can sign.
+const ALGORITHMS: [(&str, u8); 5] = [
+    ("RSASHA256", 8),
+    ("RSASHA512", 10),
+    ("ECDSAP256SHA256", 13),
+    ("ECDSAP384SHA384", 14),
+    ("ED25519", 15),
+];
+
+// === impl DnssecKey ===
+
+impl DnssecKey {
+    /// Returns the number of an algorithm that is given by mnemonic or number, if it can sign.
+    pub fn algorithm(text: &str) -> Option<u8> {
+        let is_named = |(name, number): &(&str, u8)| {
+            text.eq_ignore_ascii_case(name) || text.parse() == Ok(*number)
+        };
+        ALGORITHMS
+            .into_iter()
+            .find(is_named)
+            .map(|(_, number)| number)
+    }
 }
 
 // === impl Dnssec ===
@@ -74,6 +111,10 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
                 has_keys = true;
                 read_keys(words, scope, &mut dnssec.keys)?;
             }
+            "pem_key" => {
+                has_keys = true;
+                dnssec.keys.push(read_pem_key(words, scope)?);
+            }
             "denial" => {
                 dnssec.is_compact = match words.expect()?.text.as_str() {
                     "nsec" => false,
@@ -104,7 +145,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 fn read_keys(
     words: &mut Words<'_>,
     scope: &Scope<'_>,
-    keys: &mut Vec<Located<PathBuf>>,
+    keys: &mut Vec<Located<DnssecKey>>,
 ) -> Result<(), ConfigError> {
     if words.expect()?.text != "file" {
         return Err(words.error("keys are read from files: write 'key file KEY'"));
@@ -114,10 +155,36 @@ fn read_keys(
         let stem = text
             .strip_suffix(".key")
             .or_else(|| text.strip_suffix(".private"));
-        let path = scope.path(stem.unwrap_or(text));
-        if keys.iter().all(|key| key.value != path) {
-            keys.push(Located::new(path, &token.position));
+        let key = DnssecKey {
+            path: scope.path(stem.unwrap_or(text)),
+            pem_algorithm: None,
+        };
+        if keys.iter().all(|it| it.value != key) {
+            keys.push(Located::new(key, &token.position));
         }
     }
     Ok(())
+}
+
+/// Reads `FILE ALGORITHM`.
+fn read_pem_key(
+    words: &mut Words<'_>,
+    scope: &Scope<'_>,
+) -> Result<Located<DnssecKey>, ConfigError> {
+    let (file, name) = (words.expect()?, words.expect()?);
+    let algorithm = DnssecKey::algorithm(&name.text).ok_or_else(|| {
+        let names = ALGORITHMS.map(|(name, _)| name).join(", ");
+        words.error_at(
+            name,
+            format!(
+                "'{}' is not a supported algorithm: write one of {names}",
+                name.text
+            ),
+        )
+    })?;
+    let key = DnssecKey {
+        path: scope.path(&file.text),
+        pem_algorithm: Some(algorithm),
+    };
+    Ok(Located::new(key, &file.position))
 }

@@ -19,7 +19,7 @@ fn a_key_is_named_by_either_file_or_by_neither() {
     let keys: Vec<_> = dnssec
         .keys
         .iter()
-        .map(|key| key.to_str().unwrap())
+        .map(|key| key.path.to_str().unwrap())
         .collect();
     assert_eq!(keys, ["/etc/Ka.+013+1", "/Kb"]);
     assert_eq!(
@@ -29,8 +29,37 @@ fn a_key_is_named_by_either_file_or_by_neither() {
 }
 
 #[test]
+fn pem_keys_have_an_algorithm_and_convert_to_toml() {
+    let text = corefile(
+        "root /etc;file db",
+        "pem_key a.key rsasha256;pem_key /b.pem 15",
+    );
+    let dnssec = block(&text).dnssec.unwrap();
+    let keys = dnssec
+        .keys
+        .iter()
+        .map(|key| (key.path.to_str().unwrap(), key.pem_algorithm));
+    assert_eq!(
+        keys.collect::<Vec<_>>(),
+        [("/etc/a.key", Some(8)), ("/b.pem", Some(15))]
+    );
+    let options = portolan_config::Options {
+        default_port: None,
+        env: &|_: &str| None,
+    };
+    // The conversion fails unless its result means the same.
+    portolan_config::corefile_to_toml("Corefile", &text, &options).unwrap();
+}
+
+#[test]
 fn mistakes_have_a_place_and_a_remedy() {
     for (directives, properties, place, remedy) in [
+        (
+            "file db",
+            "pem_key k.pem ED448",
+            ":3:15",
+            "one of RSASHA256",
+        ),
         ("file db", "key K", ":3:5", "key file KEY"),
         (
             "file db",

@@ -20,8 +20,8 @@ pub(crate) fn check(block: &ServerBlock) -> Vec<Finding> {
         return Vec::new();
     };
     let (mut keys, mut doubts, mut mistakes) = (Vec::new(), Vec::new(), Vec::new());
-    for stem in &dnssec.keys {
-        match KeyFiles::read(stem, dnssec) {
+    for source in &dnssec.keys {
+        match KeyFiles::read(source, dnssec) {
             Ok(files) => {
                 keys.push(Arc::clone(&files.key));
                 doubts.extend(files.exposed().map(|path| {

@@ -24,8 +24,8 @@ pub(crate) fn ds(options: &Options, zone: &str) -> anyhow::Result<String> {
     let mut lines = BTreeSet::new();
     for dnssec in directives.filter(|dnssec| dnssec.covers(&apex)) {
         let mut keys = Vec::new();
-        for stem in &dnssec.keys {
-            keys.push(KeyFiles::read(stem, dnssec)?.key);
+        for source in &dnssec.keys {
+            keys.push(KeyFiles::read(source, dnssec)?.key);
         }
         let keys = entry_keys(&apex, &keys, now());
         ensure!(

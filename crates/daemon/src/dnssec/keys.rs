@@ -6,7 +6,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use portolan_config::{Dnssec, Located};
+use portolan_config::{Dnssec, DnssecKey, Located};
+use portolan_proto::Name;
 use portolan_zone::dnssec::ZoneKey;
 use portolan_zone::{Fault, Mistake, disk};
 use tracing::{info, warn};
@@ -18,8 +19,8 @@ pub(crate) struct KeyFiles {
     pub(crate) key: Arc<ZoneKey>,
     /// Why the files cannot be used as they are now, if `key` is from an earlier state of them.
     pub(crate) error: Option<String>,
-    /// The path of its files without their endings, and where that is written.
-    stem: Located<PathBuf>,
+    /// The key as it is configured.
+    source: Located<DnssecKey>,
     /// How they were when they were last looked at.
     stamps: [Option<Stamp>; 2],
 }
@@ -45,9 +46,9 @@ impl KeyFiles {
     /// process has lost the right to read it, as it does when it stops being root.
     pub(crate) fn load(dnssec: &Dnssec, before: &[Self]) -> anyhow::Result<Vec<Self>> {
         let mut all = Vec::new();
-        for stem in &dnssec.keys {
-            let known = before.iter().find(|it| it.stem == *stem);
-            let files = match (Self::read(stem, dnssec), known) {
+        for source in &dnssec.keys {
+            let known = before.iter().find(|it| it.source == *source);
+            let files = match (Self::read(source, dnssec), known) {
                 (
                     Err(error @ KeyError::Unreadable(ErrorKind::PermissionDenied, _)),
                     Some(known),
@@ -64,44 +65,54 @@ impl KeyFiles {
     }
 
     /// Reads one key of a directive.
-    pub(super) fn read(stem: &Located<PathBuf>, dnssec: &Dnssec) -> Result<Self, KeyError> {
-        let stamps = stamps(stem);
-        let [public, private] = paths(stem).map(|path| {
+    pub(crate) fn read(source: &Located<DnssecKey>, dnssec: &Dnssec) -> Result<Self, KeyError> {
+        let stamps = stamps(source);
+        let open = |path: PathBuf| {
             disk::open(&path).map_err(|error| {
                 let remedy = match error.kind() {
                     ErrorKind::PermissionDenied => "give it to the user that the server runs as",
+                    _ if source.pem_algorithm.is_some() => {
+                        "correct the path, or mount the file there"
+                    }
                     _ => "name the key as dnssec-keygen printed it, with its directory",
                 };
-                let (place, path) = (&stem.position, path.display());
+                let (place, path) = (&source.position, path.display());
                 KeyError::Unreadable(
                     error.kind(),
                     format!("{place}: cannot read {path}: {error}: {remedy}"),
                 )
             })
+        };
+        let [public, private] = paths(source);
+        let key = Arc::new(match source.pem_algorithm {
+            Some(algorithm) => {
+                let owner = dnssec.zones.first().cloned().unwrap_or_else(Name::root);
+                ZoneKey::read_pem(owner, algorithm, open(private)?)?
+            }
+            None => ZoneKey::read(open(public)?, open(private)?)?,
         });
-        let key = Arc::new(ZoneKey::read(public?, private?)?);
         let owner = key.owner();
         if !dnssec.covers(owner) && !dnssec.zones.iter().any(|zone| zone.is_within(owner)) {
             let message = format!(
                 "this is a key of {owner}, which is not signed here: make one for the zone"
             );
-            return Err(mistake_at(stem, message).into());
+            return Err(mistake_at(source, message).into());
         }
         Ok(Self {
             key,
             error: None,
-            stem: stem.clone(),
+            source: source.clone(),
             stamps,
         })
     }
 
     /// Reads the key again if its files have changed. Says whether it did.
     pub(crate) fn refresh(&mut self, dnssec: &Dnssec) -> bool {
-        let now = stamps(&self.stem);
+        let now = stamps(&self.source);
         if std::mem::replace(&mut self.stamps, now) == now {
             return false;
         }
-        match Self::read(&self.stem, dnssec) {
+        match Self::read(&self.source, dnssec) {
             Ok(read) => {
                 info!(key = ?read.key, "key loaded");
                 *self = read;
@@ -116,12 +127,12 @@ impl KeyFiles {
 
     /// Returns the path of its files without their endings.
     pub(crate) fn stem(&self) -> &Path {
-        &self.stem
+        &self.source.path
     }
 
     /// The private file, if all users may read it.
     pub(crate) fn exposed(&self) -> Option<PathBuf> {
-        let [_, private] = paths(&self.stem);
+        let [_, private] = paths(&self.source);
         (fs::metadata(&private).ok()?.mode() & READ_BY_OTHERS != 0).then_some(private)
     }
 }
@@ -136,14 +147,17 @@ pub(super) fn mistake_at<T>(written: &Located<T>, message: String) -> Mistake {
     }
 }
 
-/// The public and the private file.
-fn paths(stem: &Path) -> [PathBuf; 2] {
-    ["key", "private"].map(|ending| stem.with_added_extension(ending))
+/// The public and the private file. A PEM file is both.
+fn paths(key: &DnssecKey) -> [PathBuf; 2] {
+    ["key", "private"].map(|ending| match key.pem_algorithm {
+        Some(_) => key.path.clone(),
+        None => key.path.with_added_extension(ending),
+    })
 }
 
 /// How both files are now.
-fn stamps(stem: &Path) -> [Option<Stamp>; 2] {
-    paths(stem).map(|path| {
+fn stamps(key: &DnssecKey) -> [Option<Stamp>; 2] {
+    paths(key).map(|path| {
         let file = fs::metadata(path).ok()?;
         Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
     })

@@ -17,6 +17,8 @@ use super::timing::Timing;
 pub struct ZoneKey {
     /// The zone that it was made for.
     pub(super) owner: Name,
+    /// Whether it signs every zone of its directive, because its file names no zone.
+    pub(super) signs_any_zone: bool,
     /// The data of its DNSKEY record.
     pub(super) dnskey: Box<[u8]>,
     /// The TTL of that record.

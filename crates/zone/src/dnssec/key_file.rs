@@ -74,6 +74,7 @@ impl ZoneKey {
         let timing = private.timing()?;
         let key = pair.map(|pair| Self {
             owner: record.owner.clone(),
+            signs_any_zone: false,
             dnskey: record.rdata.clone(),
             ttl: if record.ttl == 0 { TTL } else { record.ttl },
             algorithm,
@@ -232,4 +233,4 @@ const RSA_SIZES: &str = "an RSA key needs 2048, 3072 or 4096 bits and an exponen
                          more: make a key with 'dnssec-keygen -a 13'";
 
 /// The TTL of a key whose file has none.
-const TTL: u32 = 3_600;
+pub(super) const TTL: u32 = 3_600;

@@ -261,9 +261,13 @@ pub fn entry_keys(apex: &Name, keys: &[Arc<ZoneKey>], now: u32) -> Vec<Arc<ZoneK
 /// The keys that were made for a zone; without any, all of them, as in CoreDNS. Their order
 /// does not depend on the configuration.
 fn keys_of(apex: &Name, keys: &[Arc<ZoneKey>]) -> Vec<Arc<ZoneKey>> {
-    let has_own = keys.iter().any(|key| key.owner == *apex);
+    let is_own = |key: &ZoneKey| !key.signs_any_zone && key.owner == *apex;
+    let has_own = keys.iter().any(|key| is_own(key));
     let mut sorted: Vec<Arc<ZoneKey>> = Vec::new();
-    for key in keys.iter().filter(|key| !has_own || key.owner == *apex) {
+    for key in keys
+        .iter()
+        .filter(|key| !has_own || key.signs_any_zone || is_own(key))
+    {
         if let Err(at) = sorted.binary_search_by(|it| it.dnskey.cmp(&key.dnskey)) {
             sorted.insert(at, Arc::clone(key));
         }

@@ -1,0 +1,166 @@
+//! Keys in PEM files, as `portolan import a-healthy-dns` keeps them.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use tempfile::TempDir;
+
+use super::keys::{self, Key};
+use super::site::eventually;
+use super::validators::{Validators, are_there, ask};
+use crate::cli::site::{Site, run};
+use crate::support::needs;
+
+#[test]
+fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow::Result<()> {
+    if !are_there() || !needs(&["openssl"]) {
+        return Ok(());
+    }
+    for (name, number, generate) in [
+        ("RSASHA256", 8, "genrsa -out key.pem 2048"),
+        ("RSASHA512", 10, "genrsa -traditional -out key.pem 2048"),
+        (
+            "ECDSAP256SHA256",
+            13,
+            "ecparam -genkey -name prime256v1 -out key.pem",
+        ),
+        (
+            "ECDSAP256SHA256",
+            13,
+            "genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem",
+        ),
+        (
+            "ECDSAP384SHA384",
+            14,
+            "ecparam -genkey -name secp384r1 -out key.pem",
+        ),
+        ("ED25519", 15, "genpkey -algorithm ED25519 -out key.pem"),
+    ] {
+        let key = public_key(openssl(generate)?, number)?;
+        let (text, warnings) = import(&key.directory, name)?;
+        ensure!(warnings.is_empty(), "{warnings}");
+
+        let arguments = ["dnssec", "ds", "example.org", "--conf", "Corefile"];
+        let ds = run(&arguments, &[("Corefile", &text)])?;
+        ensure!(ds.stdout.trim() == key.ds()?, "{generate}: {ds:?}");
+
+        let site = Site::start(&text.replace(":53053", ":@dns"))?;
+        let validators = Validators::new(site.ports.server(), &key)?;
+        eventually(|| validators.secure("www A", "192.0.2.1")).context(generate)?;
+        validators.secure("missing A", "NXDOMAIN")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_pem_key_goes_on_signing_beside_its_successor() -> anyhow::Result<()> {
+    if !are_there() || !needs(&["openssl"]) {
+        return Ok(());
+    }
+    let old = public_key(openssl("genrsa -out key.pem 2048")?, 8)?;
+    let new = Key::usual()?;
+    let text = import(&old.directory, "RSASHA256")?
+        .0
+        .replace(":53053", ":@dns");
+    let site = Site::start(&text.replace("pem_key", &format!("key file {}\npem_key", new.stem)))?;
+    for key in [&old, &new] {
+        let validators = Validators::new(site.ports.server(), key)?;
+        eventually(|| validators.secure("www A", "192.0.2.1"))?;
+    }
+    let signed = ask(site.ports.server(), "www A +dnssec")?;
+    ensure!(
+        signed.contains("RRSIG A 8 ") && signed.contains("RRSIG A 13 "),
+        "{signed}"
+    );
+    Ok(())
+}
+
+#[test]
+fn an_unusable_pem_key_is_refused_without_being_quoted() -> anyhow::Result<()> {
+    if !needs(&["openssl"]) {
+        return Ok(());
+    }
+    for (generate, algorithm, message) in [
+        (
+            "genrsa -out key.pem 1024",
+            "RSASHA256",
+            "2048, 3072 or 4096 bits",
+        ),
+        (
+            "ecparam -genkey -name secp384r1 -out key.pem",
+            "ECDSAP256SHA256",
+            "a P-256 key",
+        ),
+        (
+            "genpkey -algorithm ED25519 -aes128 -pass pass:secret -out key.pem",
+            "ED25519",
+            "unencrypted",
+        ),
+    ] {
+        let directory = openssl(generate)?;
+        let (text, warnings) = import(&directory, algorithm)?;
+        let checked = run(&["check", "Corefile"], &[("Corefile", &text)])?;
+        checked.ensure_code(1)?;
+        let pem = fs::read_to_string(directory.path().join("key.pem"))?;
+        for told in [warnings, checked.stdout + &checked.stderr] {
+            ensure!(told.contains("key.pem") && told.contains(message), "{told}");
+            ensure!(
+                !pem.lines()
+                    .any(|line| line.len() > 8 && told.contains(line)),
+                "{told}"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Runs OpenSSL in a new directory.
+fn openssl(arguments: &str) -> anyhow::Result<TempDir> {
+    let directory = TempDir::with_prefix("keys #")?;
+    keys::run(
+        Command::new("openssl")
+            .args(arguments.split(' '))
+            .current_dir(&directory),
+    )?;
+    Ok(directory)
+}
+
+/// Writes the DNSKEY record that a-healthy-dns serves for `key.pem`, using only OpenSSL's output.
+fn public_key(directory: TempDir, algorithm: u8) -> anyhow::Result<Key> {
+    let der = Command::new("openssl")
+        .args(["pkey", "-in", "key.pem", "-pubout", "-outform", "DER"])
+        .current_dir(&directory)
+        .output()?
+        .stdout;
+    let tail = |length: usize| &der[der.len() - length..];
+    let public = match algorithm {
+        // The modulus is followed by the five bytes that encode the exponent 65537.
+        8 | 10 => [&[3, 1, 0, 1], &tail(256 + 5)[..256]].concat(),
+        13 => tail(64).to_vec(),
+        14 => tail(96).to_vec(),
+        _ => tail(32).to_vec(),
+    };
+    let stem = format!("{}/public", directory.path().display());
+    let record = format!(
+        "example.org. IN DNSKEY 256 3 {algorithm} {}\n",
+        STANDARD.encode(public)
+    );
+    fs::write(format!("{stem}.key"), record)?;
+    Ok(Key { stem, directory })
+}
+
+/// Returns the Corefile and the warnings of an import with the `key.pem` of a directory.
+fn import(directory: &TempDir, algorithm: &str) -> anyhow::Result<(String, String)> {
+    let line = format!(
+        r#"import a-healthy-dns --hosted-zone example.org --ns ["ns.example.com"] --alias-zones ["example.net"]
+        --zone-resolutions {{"www":["192.0.2.1"]}} --priv-key-alg {algorithm} --priv-key-path"#
+    );
+    let path = format!("{}/key.pem", directory.path().display());
+    let arguments: Vec<&str> = line.split_whitespace().chain([&*path]).collect();
+    let imported = run(&arguments, &[])?;
+    imported.ensure_code(0)?;
+    Ok((imported.stdout, imported.stderr))
+}
