@@ -18,7 +18,8 @@ services:
       RECORD_TTL: ${RECORD_TTL:-300}
       GANDI_PAT: ${API_KEY:?a personal access token of Gandi}
     ports:
-      - "51339:51339"             # /raw
-      - "127.0.0.1:9153:9153"     # /metrics
+      - "51339:51339"             # / and /raw
+      - "8080:8080"               # /metrics
+      - "127.0.0.1:9153:8080"     # /metrics at Portolan's usual port
     volumes:
       - .:/etc/coredns:ro

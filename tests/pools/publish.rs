@@ -1,12 +1,14 @@
 //! The public address at other servers.
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::Signal;
 
 use super::site::{await_told, corefile, json};
 use super::wan::{await_metric, servers};
 use crate::cli::site::{Site, run};
+use crate::observe::http::get;
 use crate::publish::mock::{Mock, TOKEN};
+use crate::publish::site::eventually;
 
 #[test]
 fn w9_a_record_that_is_edited_by_hand_is_out_of_sync_until_it_is_mended() -> anyhow::Result<()> {
@@ -39,6 +41,54 @@ fn w9_a_record_that_is_edited_by_hand_is_out_of_sync_until_it_is_mended() -> any
     reload("interval 10s", 4)?;
     await_metric(&site, "state_in_sync", 0.0)?;
     ensure!(site.metric("esddns_dns_update_failures_total")? >= 1.0);
+    // The record was created, and then corrected.
+    await_metric(&site, "dns_updates_total", 2.0)
+}
+
+#[test]
+fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
+    let directive = mock.directive("gandi", "").replace(';', "\n");
+    let (publish, _) = directive.rsplit_once('}').context("no block")?;
+    let text = include_str!("../../deploy/esddns/Corefile")
+        .replace(":1053", ":@dns")
+        .replace("stun one.invalid two.invalid", "allow_private")
+        .replace("https://three.invalid/", &url)
+        .replace(":51339", "127.0.0.1:@ready")
+        .replace(":8080", "127.0.0.1:@metrics")
+        .replace("publish gandi {", publish);
+
+    // The second start finds the record in sync, and the third only changes its TTL.
+    for (ttl, updates) in [("300", 1.0), ("300", 0.0), ("900", 0.0)] {
+        let site = Site::start_with(&text, |launch, _| {
+            launch
+                .file("token", TOKEN)
+                .env("RECORD_NAME_ROOT", "home")
+                .env("RECORD_TTL", ttl)
+        })?;
+        eventually(|| {
+            ensure!(mock.values("gandi", "home")? == "A 192.0.2.1");
+            let listed = run(
+                &["publish", "--at", &format!("portolan/{}", site.ports.dns)],
+                &[],
+            )?
+            .stdout;
+            ensure!(
+                listed.contains("published") && mock.control("gandi", "zone")?.contains(ttl),
+                "{listed}"
+            );
+            let (status, page) = get(site.ports.ready, "/")?;
+            let record = format!("home.example.org. {ttl} A 192.0.2.1 (in sync)");
+            ensure!(status == 200 && page.contains(&record), "{page}");
+            Ok(())
+        })?;
+        await_metric(&site, "dns_updates_total", updates)?;
+        ensure!(site.metrics()?.contains("esddns_last_dns_update_timestamp") == (updates > 0.0));
+        ensure!(get(site.ports.metrics, "/api/v1/records")?.0 == 404);
+    }
     Ok(())
 }
 

@@ -177,7 +177,7 @@ fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> a
 
     let changed = clock();
     services[0].respond("200 OK", "192.0.2.2");
-    services[1].respond("200 OK", "192.0.2.2");
+    services[1].respond("200 OK", "h=192.0.2.9\nip=192.0.2.2\nts=1.5\n");
     expect("192.0.2.2")?;
     eprintln!("served after {:.2?}", changed.elapsed());
     ensure!((9..12).contains(&changed.elapsed().as_secs()));
@@ -186,10 +186,10 @@ fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> a
     for (series, value) in [
         (
             "dns_updates_total{domain=\"label.example.org\",record_type=\"A\"}",
-            2.0,
+            1.0,
         ),
         ("dns_update_failures_total", 0.0),
-        ("dns_update_duration_seconds_count", 6.0),
+        ("dns_update_duration_seconds_count", 3.0),
         ("state_in_sync", 3.0),
         ("current_wan_ip_info", 1.0),
         ("current_wan_ip_info{ip_address=\"192.0.2.2\"}", 1.0),
@@ -210,6 +210,15 @@ fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> a
         "{raw}"
     );
     ensure!(get(endpoint, "/raw")?.0 == 200 && get(endpoint, "/members")?.0 == 404);
+    Ok(())
+}
+
+#[test]
+fn the_console_keeps_its_page_at_an_address_that_is_the_endpoint_too() -> anyhow::Result<()> {
+    let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
+    let (site, _engine) = start(&format!("http {url}; endpoint 127.0.0.1:@health"))?;
+    let (status, page) = get(site.ports.health, "/")?;
+    ensure!(status == 200 && page.contains("<html"), "{page}");
     Ok(())
 }
 

@@ -173,6 +173,7 @@ impl Supervisor {
             flush::route(parts.caches.clone()),
             version::route(),
             wan::route(parts.sources.wan.clone()),
+            wan::page_route(parts.sources.wan.clone()),
         ];
         routes.extend(publish::routes(&parts.publishers, &readiness));
         routes.extend(Console::new(&parts, &metrics, &readiness).routes());

@@ -5,5 +5,5 @@ mod documents;
 mod records;
 
 pub(crate) use self::command::command;
-pub(crate) use self::documents::{document, route};
+pub(crate) use self::documents::{document, page_route, route};
 pub(crate) use self::records::follow;

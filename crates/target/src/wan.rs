@@ -78,6 +78,8 @@ pub struct PublicRecord {
     pub ttl: u32,
     /// Whether it has that address.
     pub state: RecordState,
+    /// Whether a publisher has written that address since it last reported the record.
+    pub was_written: bool,
 }
 
 /// Whether a record has the address that it should.

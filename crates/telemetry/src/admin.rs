@@ -96,6 +96,8 @@ pub enum Serves {
     Console,
     /// The public address, by a route that is handed in.
     PublicAddress,
+    /// A summary of the public address at `/`, unless the console has that path.
+    PublicAddressPage,
     /// The version, by a route that is handed in. The server does without it: an
     /// address where only this is found may stay closed.
     Version,

@@ -97,20 +97,20 @@ async fn over_http(server: &WanServer, address: SocketAddr) -> io::Result<IpAddr
     }
 }
 
-/// The address that a whole body is, or its field `ip`. Digits are never searched for: an
-/// error page may have any.
+/// The address that a whole body is, its JSON field `ip`, or its only line `ip=ADDRESS`. Digits
+/// are never searched for: an error page may have any.
 fn address_in(body: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(body)
         .ok()
         .filter(|_| body.len() <= MAX_BODY)?;
-    text.trim().parse().ok().or_else(|| {
-        serde_json::from_slice::<Value>(body)
-            .ok()?
-            .get("ip")?
-            .as_str()?
-            .parse()
-            .ok()
-    })
+    if let Ok(json) = serde_json::from_slice::<Value>(body) {
+        return json.get("ip")?.as_str()?.parse().ok();
+    }
+    let mut values = text.lines().filter_map(|line| line.strip_prefix("ip="));
+    match (values.next(), values.next()) {
+        (value, None) => value.unwrap_or(text).trim().parse().ok(),
+        (_, Some(_)) => None,
+    }
 }
 
 /// The best address of an interface; `None` if it has none of the family.
@@ -145,4 +145,28 @@ fn shown(server: &WanServer) -> String {
         "{scheme}{host}{}",
         server.path.split('?').next().unwrap_or_default()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_address_is_read_from_the_only_ip_line() {
+        for (body, address) in [
+            (
+                "fl=1f2\nh=198.51.100.1\nip=192.0.2.7\nts=1.5\nuag=\n",
+                Some("192.0.2.7"),
+            ),
+            ("h=a\r\nip=2001:db8::7\r\n", Some("2001:db8::7")),
+            ("ip=192.0.2.7", Some("192.0.2.7")),
+            ("ip=192.0.2.7\nip=192.0.2.8\n", None),
+            ("sip=192.0.2.7\n", None),
+            ("<p>ip=192.0.2.7</p>", None),
+            ("ip=192.0.2.7 is blocked\n", None),
+        ] {
+            let address = address.map(|it| it.parse().unwrap());
+            assert_eq!(address_in(body.as_bytes()), address, "{body}");
+        }
+    }
 }

@@ -48,7 +48,7 @@ impl Metrics {
         Ok(Self {
             updates: counter(
                 "esddns_dns_updates_total",
-                "Times that a record followed the public address.",
+                "Times that a record was changed to the public address.",
                 &["domain", "record_type"],
             )?,
             failures: counter(

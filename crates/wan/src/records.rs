@@ -18,6 +18,9 @@ pub(crate) struct Records {
     pub(crate) preferred: Vec<String>,
 }
 
+/// The keeper of the records that this server answers with.
+const LOCAL: &str = "";
+
 /// So many records of each keeper are followed: each has series of its own.
 const MAX_RECORDS: usize = 100;
 
@@ -30,11 +33,20 @@ const FAILURES: [(RecordState, &str); 2] = [
 // === impl Records ===
 
 impl Records {
-    /// Takes all records of a keeper.
-    pub(crate) fn replace(&mut self, keeper: &str, records: &[PublicRecord], metrics: &Metrics) {
+    /// Takes all records of a keeper, and counts their updates and failures.
+    pub(crate) fn replace(
+        &mut self,
+        keeper: &str,
+        records: &[PublicRecord],
+        metrics: &Metrics,
+        now: Instant,
+    ) {
         let records: Vec<_> = records.iter().take(MAX_RECORDS).cloned().collect();
         for record in &records {
             let (name, rtype) = labels(record);
+            if record.was_written || keeper == LOCAL && self.is_local_update(record) {
+                self.count_update(record, metrics, now);
+            }
             for (state, error) in FAILURES {
                 metrics
                     .failures
@@ -46,7 +58,39 @@ impl Records {
         self.keepers.retain(|_, records| !records.is_empty());
     }
 
-    /// Compares the records with the address, and counts what has changed.
+    /// Returns whether a record of this server has another address than before. The change of a
+    /// published record is counted when its publisher writes it.
+    fn is_local_update(&self, record: &PublicRecord) -> bool {
+        let is_same_set = |other: &&PublicRecord| {
+            other.name == record.name && other.address.is_ipv4() == record.address.is_ipv4()
+        };
+        let mut keepers = self
+            .keepers
+            .iter()
+            .flat_map(|(keeper, records)| {
+                records
+                    .iter()
+                    .filter(is_same_set)
+                    .map(move |it| (keeper, it.address))
+            })
+            .peekable();
+        keepers.peek().is_some()
+            && keepers.all(|(keeper, address)| keeper == LOCAL && address != record.address)
+    }
+
+    fn count_update(&self, record: &PublicRecord, metrics: &Metrics, now: Instant) {
+        let key = labels(record);
+        let since = self.behind.get(&key).copied().flatten().unwrap_or(now);
+        let (name, rtype) = (&*key.0, key.1);
+        metrics.updates.with_label_values(&[name, rtype]).inc();
+        metrics
+            .duration
+            .with_label_values(&[name])
+            .observe((now - since).as_secs_f64());
+        metrics.updated.with_label_values(&[name]).set(timestamp());
+    }
+
+    /// Compares the records with the address, and notes since when each differs from it.
     pub(crate) fn compare(&mut self, public: &Public, metrics: &Metrics, now: Instant) {
         let before = std::mem::take(&mut self.behind);
         for record in self.keepers.values().flatten() {
@@ -57,19 +101,12 @@ impl Records {
                 *behind = Some(since);
             }
         }
-        for (key @ (name, rtype), behind) in &self.behind {
-            let updates = metrics.updates.with_label_values(&[&**name, rtype]);
-            if let (Some(since), None) = (before.get(key).copied().unwrap_or(Some(now)), behind) {
-                updates.inc();
-                metrics
-                    .duration
-                    .with_label_values(&[&**name])
-                    .observe((now - since).as_secs_f64());
-                metrics
-                    .updated
-                    .with_label_values(&[&**name])
-                    .set(timestamp());
-            }
+        for (name, rtype) in self.behind.keys() {
+            // The series has to exist before the first update, or `increase()` misses that.
+            metrics
+                .updates
+                .with_label_values(&[&**name, rtype])
+                .inc_by(0);
             metrics
                 .in_sync
                 .with_label_values(&[&**name])

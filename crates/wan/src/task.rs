@@ -114,10 +114,9 @@ impl Wan {
     pub fn note_records(&self, keeper: &str, records: &[PublicRecord]) {
         if let Some(metrics) = self.0.metrics.get() {
             let mut state = self.lock();
-            state.records.replace(keeper, records, metrics);
-            state
-                .records
-                .compare(&self.0.public.borrow(), metrics, Instant::now());
+            let now = Instant::now();
+            state.records.replace(keeper, records, metrics, now);
+            state.records.compare(&self.0.public.borrow(), metrics, now);
         }
     }
 

@@ -268,8 +268,12 @@ impl<'a> Build<'a> {
         self.next.wan = Some(wan.settings.clone());
         let plan = &mut self.next.plan;
         if let Some(address) = &wan.endpoint {
-            plan.askers
-                .endpoint(&address.to_string(), Place::of("wan-address", wan));
+            let addr = address.to_string();
+            plan.askers.endpoint(&addr, Place::of("wan-address", wan));
+            plan.endpoints.push(Endpoint {
+                addr,
+                serves: Serves::PublicAddressPage,
+            });
         }
         let health = config
             .blocks

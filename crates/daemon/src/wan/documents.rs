@@ -1,4 +1,4 @@
-//! `/api/v1/wan`, and `/raw` as esddns has it.
+//! `/api/v1/wan`, and `/` and `/raw` as esddns has them.
 
 use std::future::ready;
 use std::time::SystemTime;
@@ -42,6 +42,38 @@ pub(crate) fn route(wan: Wan) -> Route {
         refusal: None,
         handler: Handler::new(move |_| ready(Response::Json(raw(&wan).to_string()))),
     }
+}
+
+/// Returns the route of `/`, which the liveness probe of esddns requests.
+pub(crate) fn page_route(wan: Wan) -> Route {
+    Route {
+        serves: Serves::PublicAddressPage,
+        path: "/",
+        method: Method::Get,
+        access: Access::Anyone,
+        refusal: None,
+        handler: Handler::new(move |_| ready(Response::Text(page(&wan)))),
+    }
+}
+
+/// Returns the facts of `/raw` as text.
+fn page(wan: &Wan) -> String {
+    let [family, _] = wan.families();
+    let address = family
+        .address
+        .map_or_else(|| "unknown".to_owned(), |it| it.to_string());
+    let checked = family.last_round.map_or_else(|| "never".to_owned(), date);
+    let record = wan.first_record().map_or_else(
+        || "none".to_owned(),
+        |(record, is_in_sync)| {
+            let state = if is_in_sync { "in sync" } else { "out of sync" };
+            format!(
+                "{} {} A {} ({state})",
+                record.name, record.ttl, record.address
+            )
+        },
+    );
+    format!("Public IPv4 address: {address}\nLast check: {checked}\nRecord: {record}\n")
 }
 
 /// The IPv4 address, and the first record that points to it.

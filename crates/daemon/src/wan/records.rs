@@ -79,6 +79,7 @@ fn find(name: &Name, snapshot: &Snapshot, layout: &Layout, public: &Public) -> V
                 address,
                 ttl: set.ttl(),
                 state: RecordState::InSync,
+                was_written: false,
             }));
         }
     }

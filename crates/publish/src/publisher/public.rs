@@ -24,6 +24,8 @@ pub(super) struct PublicAddress {
     note: Box<Note>,
     /// The zones that it has taken records of.
     zones: BTreeSet<Name>,
+    /// The addresses that were written to records since the last report.
+    written: BTreeSet<(Name, IpAddr)>,
 }
 
 /// Takes the records of a zone that have the public address.
@@ -46,6 +48,7 @@ impl<P> Publisher<P> {
             targets,
             note,
             zones: BTreeSet::new(),
+            written: BTreeSet::new(),
         });
         self.take_public();
     }
@@ -73,6 +76,22 @@ impl<P> Publisher<P> {
         }
     }
 
+    /// Remembers the records with the public address whose values a change has replaced.
+    pub(super) fn note_written(&mut self, change: &plan::Change) {
+        let Some(public) = &mut self.public else {
+            return;
+        };
+        for part in &change.parts {
+            let before = part.before.as_ref().map(|set| &set.data);
+            let changed = part.after.iter().filter(|set| Some(&set.data) != before);
+            for address in changed.flat_map(|set| &set.data).filter_map(address) {
+                if public.known.iter().any(|it| it.has(address)) {
+                    public.written.insert((change.name.clone(), address));
+                }
+            }
+        }
+    }
+
     /// Tells how the records of a zone are that have the public address.
     pub(super) fn note_public(
         &mut self,
@@ -87,15 +106,10 @@ impl<P> Publisher<P> {
         else {
             return;
         };
-        let mut records = Vec::new();
+        let (mut records, written) = (Vec::new(), std::mem::take(&mut public.written));
         for wish in wishes.iter().filter(|it| it.name.is_within(apex)) {
             let (values, ttl) = plan::values(wish, &self.config.settings);
-            for value in values {
-                let address = match value {
-                    Rdata::A(v4) => IpAddr::V4(v4),
-                    Rdata::Aaaa(v6) => IpAddr::V6(v6),
-                    Rdata::Cname(_) | Rdata::Ptr(_) => continue,
-                };
+            for address in values.iter().filter_map(address) {
                 if public.known.iter().any(|it| it.has(address)) {
                     records.push(PublicRecord {
                         name: wish.name.clone(),
@@ -103,6 +117,7 @@ impl<P> Publisher<P> {
                         address,
                         ttl,
                         state: state(&wish.name),
+                        was_written: written.contains(&(wish.name.clone(), address)),
                     });
                 }
             }
@@ -136,6 +151,14 @@ impl PublicAddress {
 impl Drop for PublicAddress {
     fn drop(&mut self) {
         self.forget();
+    }
+}
+
+fn address(value: &Rdata) -> Option<IpAddr> {
+    match value {
+        Rdata::A(v4) => Some(IpAddr::V4(*v4)),
+        Rdata::Aaaa(v6) => Some(IpAddr::V6(*v6)),
+        Rdata::Cname(_) | Rdata::Ptr(_) => None,
     }
 }
 

@@ -136,6 +136,7 @@ impl<P: Provider> Publisher<P> {
                     made.push(&change.name);
                     zone.is_known = true;
                     zone.history.made(change, now);
+                    self.note_written(change);
                     continue;
                 }
                 Outcome::Outdated => {

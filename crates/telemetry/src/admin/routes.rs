@@ -29,6 +29,8 @@ pub(super) fn router(serves: &BTreeSet<Serves>, services: &Services) -> Router {
     let own = serves.iter().filter_map(|&serves| own(serves, services));
     let others = services.routes.iter();
     let others = others.filter(|route| serves.contains(&route.serves));
+    let has_console = serves.contains(&Serves::Console);
+    let others = others.filter(|route| !(has_console && route.serves == Serves::PublicAddressPage));
     own.chain(others.map(|route| (route.path, handed_in(route, &services.readers))))
         .fold(Router::new(), |router, (path, methods)| {
             router.route(path, methods)
@@ -49,7 +51,9 @@ fn own(serves: Serves, services: &Services) -> Option<(&'static str, MethodRoute
             let methods = get(async move || exposition(&metrics)).layer(CompressionLayer::new());
             Some(("/metrics", methods))
         }
-        Serves::Console | Serves::PublicAddress | Serves::Version => None,
+        Serves::Console | Serves::PublicAddress | Serves::PublicAddressPage | Serves::Version => {
+            None
+        }
     }
 }
 
