@@ -61,7 +61,9 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
         .replace(":8080", "127.0.0.1:@metrics")
         .replace("publish gandi {", publish);
 
-    // The second start finds the record in sync, and the third only changes its TTL.
+    // The first start takes over the record of esddns, the second finds it in sync, and the third
+    // only changes its TTL.
+    mock.control("gandi", "add home.example.org A 192.0.2.66")?;
     for (ttl, updates) in [("300", 1.0), ("300", 0.0), ("900", 0.0)] {
         let site = Site::start_with(&text, |launch, _| {
             launch
@@ -69,13 +71,15 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
                 .env("RECORD_NAME_ROOT", "home")
                 .env("RECORD_TTL", ttl)
         })?;
+        let at = format!("portolan/{}", site.ports.dns);
+        if updates > 0.0 {
+            await_metric(&site, "state_in_sync", 0.0)?;
+            let take_over = ["publish", "--take-over", "home.example.org", "--at", &at];
+            eventually(|| run(&take_over, &[])?.ensure_code(0))?;
+        }
         eventually(|| {
             ensure!(mock.values("gandi", "home")? == "A 192.0.2.1");
-            let listed = run(
-                &["publish", "--at", &format!("portolan/{}", site.ports.dns)],
-                &[],
-            )?
-            .stdout;
+            let listed = run(&["publish", "--at", &at], &[])?.stdout;
             ensure!(
                 listed.contains("published") && mock.control("gandi", "zone")?.contains(ttl),
                 "{listed}"
