@@ -391,7 +391,19 @@ class Adguard(Webhook):
 
 
 class Opnsense(Webhook):
-    """It has no TTLs, stores only the first value, and drops TXT records without an error."""
+    """It has no TTLs, stores only the first value, and drops TXT records without an error.
+
+    The resolver is reloaded only after a whole request has succeeded; `zone` shows what it serves.
+    """
+
+    served = ()
+
+    def control(self, verb, *words):
+        return sorted(map(shown, self.served)) if verb == "zone" else super().control(verb, *words)
+
+    def apply(self, old, new):
+        super().apply(old, new)
+        self.served = list(self.records)
 
     def create(self, it):
         if it["recordType"] != "TXT":

@@ -82,6 +82,17 @@ fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<(
 }
 
 #[test]
+fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let account = "webhook-opnsense";
+    let containers = ["a", "refused"].map(|label| app(label, "10.0.0.1"));
+    let _publisher = Publisher::with(&mock.directive(account, "ownership none"), containers)?;
+    mock.await_values(account, "a", "A 10.0.0.1")
+}
+
+#[test]
 fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
     let Some(mock) = Mock::start()? else {
         return Ok(());

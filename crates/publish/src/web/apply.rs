@@ -21,6 +21,8 @@ pub(super) struct Run {
     later: Option<Records>,
     /// Whether the provider has made a write, or a part of one.
     has_written: bool,
+    /// Whether a failed request has left changes that no successful request has followed.
+    is_uncommitted: bool,
     /// The number of consecutive names that were refused for the first time.
     refused: usize,
     /// The number of consecutive names whose old records could not be restored.
@@ -52,6 +54,13 @@ impl Web {
         self.rejected
             .retain(|_, at| at.elapsed() < REMEMBER_REJECTED);
         let result = self.change_in_batches(zone, changes, run).await;
+        if let Api::Webhook(api) = &self.api
+            && run.is_uncommitted
+        {
+            // OPNsense's webhook reloads the resolver only at the end of a successful request.
+            let owner = &self.settings.owner;
+            api.write(&mut self.client, &[], owner, false).await?;
+        }
         let mut suspects = Vec::new();
         for (change, outcome) in changes.iter().zip(&run.outcomes) {
             let Outcome::Error(said) = outcome else {
@@ -175,7 +184,9 @@ impl Web {
                     .iter()
                     .filter(|it| it.progress(records) != Progress::Made);
                 let left: Vec<Step> = left.map(|it| it.rebased(records)).collect();
-                self.write(zone, &left).await?
+                let outcome = self.write(zone, &left).await?;
+                run.is_uncommitted &= left.is_empty() || outcome != Outcome::Done;
+                outcome
             }
         };
         if outcome == Outcome::Done || !matches!(self.api, Api::Webhook(_)) {
@@ -188,7 +199,8 @@ impl Web {
             return Ok(Outcome::Done);
         }
         let is_begun = |it: &Step| matches!(it.progress(records), Progress::Half | Progress::Made);
-        run.has_written |= steps.iter().any(is_begun);
+        run.is_uncommitted |= steps.iter().any(is_begun);
+        run.has_written |= run.is_uncommitted;
         let back = step::rollback(steps, records, &self.settings.places);
         if let Api::Webhook(api) = &self.api
             && is_alone
@@ -197,6 +209,7 @@ impl Web {
             let owner = &self.settings.owner;
             let undone = api.write(&mut self.client, &back, owner, false).await?;
             run.lost += usize::from(undone != Outcome::Done);
+            run.is_uncommitted &= undone != Outcome::Done;
         }
         Ok(match self.is_overtaken(steps, records) {
             true => Outcome::Outdated,
