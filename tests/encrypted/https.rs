@@ -93,11 +93,12 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
         ("-X PUT", 405),
         (&format!("--http1.1 {POST}"), 413),
         ("-d text", 415),
-        (&format!("--http2 -H X:{}", "x".repeat(17_000)), 431),
         (&get("dropped.example.org")?, 500),
     ] {
         has(&curl(&home, arguments)?, &format!(" {status} "))?;
     }
+    let long_header = format!("--http2 -H X:{}", "x".repeat(17_000));
+    has(&curl(&home, &long_header)?, "HTTP/2 431")?;
     has(&curl(&home, &format!("--http2 {POST}"))?, "HTTP/2 413")
 }
 
