@@ -28,8 +28,15 @@ pub(crate) fn away(cluster: &str, error: &str, hint: &str) -> Problem {
 pub(crate) fn forbidden(cluster: &str, resource: Resource) -> Problem {
     let name = resource.name();
     let title = format!("Kubernetes ({cluster}) forbids listing {name}.");
+    let detail = match resource {
+        Resource::Namespace => {
+            "The namespace selectors of listeners cannot be evaluated, so a route may get the \
+             names of a listener that does not admit it."
+        }
+        _ => "Only objects that were listed before have names.",
+    };
     problem(FORBIDDEN, format!("{name} ({cluster})"), title)
-        .with_detail("Only objects that were listed before have names.")
+        .with_detail(detail)
         .with_remedy(format!("Add to the ClusterRole: {}", resource.rule()))
 }
 
