@@ -5,14 +5,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_proto::OPTION_PADDING;
-use portolan_proto::Query;
-use portolan_proto::pad;
+use portolan_proto::{Name, OPTION_PADDING, Query, Rtype, pad};
+use portolan_zone::Zones;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +34,9 @@ use crate::pending::Pending;
 use crate::queries::Queries;
 use crate::received::Received;
 use crate::received::Shared;
+
+/// How long a transfer waits for the first version of its zone.
+const FIRST_VERSION_WAIT: Duration = Duration::from_secs(2);
 
 /// What the connections of one listener share.
 pub(crate) struct Listening {
@@ -138,28 +141,54 @@ impl Connection {
         made.ok()
     }
 
-    /// Handles a message of `client`, up to what needs an upstream.
-    pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (Step, Vec<u8>) {
-        let Listening {
-            addr,
-            shared,
-            routing,
-            connections,
-            ..
-        } = &*self.listening;
+    /// Delays a request to transfer a zone that is served but has no version yet.
+    ///
+    /// The first version usually follows within a second, whereas a secondary that gets SERVFAIL
+    /// may not try again for minutes.
+    pub(crate) async fn await_first_version(&self, message: &[u8]) {
+        if let Some((mut versions, apex)) = self.requested_zone(message) {
+            let first = versions.wait_for(|zones| zones.zone(&apex).is_some());
+            drop(timeout(FIRST_VERSION_WAIT, first).await);
+        }
+    }
+
+    /// Returns the versions and the apex of the served zone that a message asks to transfer.
+    fn requested_zone(&self, message: &[u8]) -> Option<(watch::Receiver<Arc<Zones>>, Name)> {
+        let query = Query::read(message).ok();
+        let query = query.filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;
+        let routing = self.listening.routing.load();
+        let received = self.received(message, self.client);
+        let (_, block) = routing.find(&received.request(&query))?;
+        let (zones, apex) = (&block.transfers_to(&query)?.zones, query.qname.to_name());
+        let is_served = zones.now().zone(&apex).is_some();
+        is_served.then(|| (zones.versions(), apex))
+    }
+
+    fn received<'m>(&self, message: &'m [u8], client: SocketAddr) -> Received<'m> {
         let now = now();
-        connections.touch(self.number, now);
-        let received = Received {
+        Received {
             message,
             client,
             local: self.local,
-            transport: addr.scheme.transport(),
+            transport: self.listening.addr.scheme.transport(),
             tcp_idle: u16::try_from(self.limits.idle.as_millis() / 100).unwrap_or(u16::MAX),
             now,
             looked_at: now,
             aliases: 0,
             is_signed: false,
-        };
+        }
+    }
+
+    /// Handles a message of `client`, up to what needs an upstream.
+    pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (Step, Vec<u8>) {
+        let Listening {
+            shared,
+            routing,
+            connections,
+            ..
+        } = &*self.listening;
+        let received = self.received(message, client);
+        connections.touch(self.number, received.now);
         let (routing, snapshot) = (routing.load(), shared.table.load());
         let mut out = Vec::with_capacity(512);
         let step = handle::handle(

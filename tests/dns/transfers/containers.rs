@@ -102,7 +102,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_a_zone_without_a_version_is_to_be_asked_for_again() -> anyhow::Result<()> {
+fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()> {
     // It is asked for its serial first, and never answers.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
     let corefile = format!(
@@ -114,8 +114,8 @@ fn timing_a_zone_without_a_version_is_to_be_asked_for_again() -> anyhow::Result<
     let transfer = || dig(server.addr(), &["example.org", "axfr"]);
     let early = server.udp().query("example.org", RecordType::AXFR)?;
     assert_eq!(rcode(&early), ResponseCode::ServFail);
-    wait_for(|| transfer().ok().filter(|text| text.contains("192.0.2.1")))
-        .with_context(|| format!("{:?}", transfer()))?;
+    let zone = transfer()?;
+    assert!(zone.contains("192.0.2.1"), "{zone}");
     Ok(())
 }
 

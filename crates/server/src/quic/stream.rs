@@ -76,6 +76,7 @@ async fn answer(
     let read = timeout(connection.limits.read, read_query(connection, receive)).await;
     let message = read.map_err(|_| Code::ProtocolError)??;
     let is_padded = connection.pads(&message);
+    connection.await_first_version(&message).await;
     connection.room().await;
     let handled = connection.handle(&message, connection.client);
     drop(message);

@@ -153,6 +153,7 @@ async fn read_all(connection: &Connection, stream: impl AsyncRead + Unpin, outle
         let Some((permit, message)) = next else {
             return;
         };
+        connection.await_first_version(&message).await;
         connection.room().await;
         answer(connection, &message, &outlet, permit);
         if connection.unsent() > AHEAD {
