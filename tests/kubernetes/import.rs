@@ -141,7 +141,8 @@ fn helm_values_and_manifests_give_a_valid_corefile_without_their_secrets() -> an
             HELM_RELEASE,
             r#"publish cloudflare {; resources DNSEndpoint HTTPRoute; proxied; policy upsert-only;
             gateway_labels "scope in (public, both)"; domain example.org example.net; networks any;
-            owner portolan-default-k8s; adopt external-dns default "k8s.%{record_type}-""#,
+            owner portolan-default-k8s-541b034d;
+            adopt external-dns default "k8s.%{record_type}-""#,
             "--source=istio-gateway is not supported",
         ),
         (
@@ -253,7 +254,10 @@ fn instances_with_different_ownership_records_get_different_owners() -> anyhow::
     let mut owners = BTreeSet::new();
     for flag in [
         "prefix=a.",
-        "prefix=b.",
+        "prefix=a-",
+        "suffix=-a",
+        "owner-id=default-a",
+        "owner-id=Default.a",
         &format!("owner-id={long}1"),
         &format!("owner-id={long}2"),
     ] {
@@ -261,7 +265,7 @@ fn instances_with_different_ownership_records_get_different_owners() -> anyhow::
         let mut lines = imported.stdout.lines();
         owners.extend(lines.find_map(|it| Some(it.trim().strip_prefix("owner ")?.to_owned())));
     }
-    ensure!(owners.len() == 4, "{owners:?}");
+    ensure!(owners.len() == 7, "{owners:?}");
     Ok(())
 }
 
@@ -285,6 +289,11 @@ fn bad_input_is_an_error_that_names_the_fix() -> anyhow::Result<()> {
             "contains a template",
         ),
         ("--txt-prefix=a\nb", "", "control character"),
+        (
+            "-",
+            "provider: webhook\ntxtPrefix: 'a\\ '",
+            "final backslash",
+        ),
         ("--label-filter=a=(", "", "k in (a,b)"),
         ("--service-type-filter=Balancer", "", "LoadBalancer"),
         ("--managed-record-types=TXT", "", "leave none"),

@@ -1,6 +1,6 @@
 //! The flags of one instance of external-dns, and the variables that their values refer to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -114,14 +114,14 @@ impl Flags {
 
     /// Removes a repeatable flag, and returns its values, each once.
     pub(super) fn take_all(&mut self, name: &str) -> anyhow::Result<Vec<String>> {
-        let mut all = Vec::new();
+        let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
         for value in self.given.remove(name).unwrap_or_default() {
             let value = self.resolve(name, value)?;
             ensure!(
                 !value.contains([',', ' ']),
                 "--{name}: external-dns does not split a value at commas or spaces; repeat the flag"
             );
-            if !value.is_empty() && !all.contains(&value) {
+            if !value.is_empty() && seen.insert(value.clone()) {
                 all.push(value);
             }
         }
@@ -158,6 +158,7 @@ impl Flags {
     fn resolve(&self, name: &str, value: Option<String>) -> anyhow::Result<String> {
         let value = value.with_context(|| format!("--{name} needs a value"))?;
         let value = self.substitute(&value).context(format!("--{name}"))?;
+        let value = value.trim();
         ensure!(
             !["{{", "${", "{$", "{%"].iter().any(|it| value.contains(it)),
             "--{name}: the value contains a template; replace it, or import the Deployment that \
@@ -167,7 +168,7 @@ impl Flags {
             !value.contains(|c: char| c.is_control() || c == '"') && !value.ends_with('\\'),
             "--{name}: remove the quotation mark, control character or final backslash"
         );
-        Ok(value.trim().to_owned())
+        Ok(value.to_owned())
     }
 
     /// Substitutes `$(NAME)` as Kubernetes does, and `${NAME}` and `${NAME:=default}` as Flux does.

@@ -1,10 +1,10 @@
 //! The flags that all providers share: ownership, filters of records, and timing.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::RangeInclusive;
 
 use anyhow::ensure;
 use portolan_config::PublishProvider;
+use sha2::{Digest as _, Sha256};
 
 use super::draft::Draft;
 use super::flags::Flags;
@@ -105,10 +105,9 @@ fn ownership(
 /// Returns an owner that differs for instances with different ownership records.
 ///
 /// Two clusters may share the owner `default` in a zone if their prefixes differ. With the same
-/// new owner they would delete each other's records.
+/// new owner they would delete each other's records. The readable part loses case and punctuation,
+/// so a hash is added unless it is just the old owner. The hash is the same in every release.
 fn new_owner(old: &str, affixes: &[String]) -> String {
-    let mut hasher = DefaultHasher::new();
-    (old, affixes).hash(&mut hasher);
     let affix = affixes
         .iter()
         .take(2)
@@ -118,11 +117,13 @@ fn new_owner(old: &str, affixes: &[String]) -> String {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric());
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     let mut owner = words.join("-").to_ascii_lowercase();
-    if owner.len() > MAX_OWNER_LENGTH {
-        owner.truncate(MAX_OWNER_LENGTH - 9);
-        return format!("{owner}-{:08x}", hasher.finish() >> 32);
+    if affixes.is_empty() && owner == format!("portolan-{old}") && owner.len() <= MAX_OWNER_LENGTH {
+        return owner;
     }
-    owner
+    let digest = Sha256::digest(format!("{old}\n{}", affixes.join("\n")));
+    let hash = u32::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
+    owner.truncate(MAX_OWNER_LENGTH - 9);
+    format!("{owner}-{hash:08x}")
 }
 
 fn names(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
