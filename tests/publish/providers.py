@@ -394,6 +394,7 @@ class Opnsense(Webhook):
     """It has no TTLs, stores only the first value, and drops TXT records without an error.
 
     The resolver is reloaded only after a whole request has succeeded; `zone` shows what it serves.
+    With the option `busy`, the next reload fails.
     """
 
     served = ()
@@ -403,6 +404,8 @@ class Opnsense(Webhook):
 
     def apply(self, old, new):
         super().apply(old, new)
+        if self.options.pop("busy", None) is not None:
+            raise Refusal(500, 0, "the resolver cannot be reloaded")
         self.served = list(self.records)
 
     def create(self, it):

@@ -93,6 +93,18 @@ fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result
 }
 
 #[test]
+fn a_name_that_is_stored_before_a_failed_reload_is_also_served() -> anyhow::Result<()> {
+    let Some(mock) = Mock::start()? else {
+        return Ok(());
+    };
+    let account = "webhook-opnsense";
+    mock.control(account, "set busy")?;
+    let directive = mock.directive(account, "ownership none");
+    let _publisher = Publisher::with(&directive, [app("a", "10.0.0.1")])?;
+    mock.await_values(account, "a", "A 10.0.0.1")
+}
+
+#[test]
 fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
     let Some(mock) = Mock::start()? else {
         return Ok(());

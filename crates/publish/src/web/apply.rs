@@ -29,7 +29,7 @@ pub(super) struct Run {
     lost: usize,
 }
 
-/// After so many names are refused in a row, the others wait for the next cycle.
+/// After this many consecutive names are refused, the others wait for the next cycle.
 const HOPELESS: usize = 16;
 
 /// After this many consecutive names are lost, the webhook seems to delete but not to create.
@@ -196,6 +196,7 @@ impl Web {
         let is_made = |it: &Step| it.progress(records) == Progress::Made;
         if matches!(outcome, Outcome::Error(_)) && steps.iter().all(is_made) {
             // The webhook has failed after the write, for example while it waited for the router.
+            run.is_uncommitted = true;
             return Ok(Outcome::Done);
         }
         let is_begun = |it: &Step| matches!(it.progress(records), Progress::Half | Progress::Made);
