@@ -281,7 +281,7 @@ mod kind {
     /// [`Votes`](super::Votes). The same goes for it.
     pub(super) const VOTES: u8 = 11;
     /// A [`Statement`](super::Statement) in which each wish is followed by its provider-specific
-    /// properties, and at least one has some. The same goes for it.
+    /// properties, and at least one has some. It is sent only to members that announce the feature.
     pub(super) const STATEMENT_WITH_PROPERTIES: u8 = 12;
 }
 

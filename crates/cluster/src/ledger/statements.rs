@@ -40,8 +40,8 @@ use crate::wire::Statement;
 pub(super) struct Statements {
     /// Ours.
     own: Statement,
-    /// The same as a message, once somebody has asked for it, by whether the receiver understands
-    /// provider-specific properties.
+    /// The cached encodings of `own`, by whether the receiver understands provider-specific
+    /// properties.
     encoded: BTreeMap<bool, Bytes>,
     /// Those of the others.
     heard: BTreeMap<MemberId, Statement>,

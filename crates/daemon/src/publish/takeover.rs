@@ -49,7 +49,7 @@ impl Publishers {
     }
 }
 
-/// Parses the names behind `--take-over`.
+/// Parses the arguments of `--take-over`.
 pub(crate) fn names_to_take_over(args: &PublishArgs) -> anyhow::Result<BTreeSet<Name>> {
     let parse = |text: &String| {
         Name::from_ascii_or_idn(text).with_context(|| format!("--take-over {text:?} is not a name"))

@@ -43,7 +43,7 @@ pub(super) enum Holder {
     /// A program has whose records are taken over, and here is who and how. A mark may
     /// stand for all types of the name.
     Before(String, Vec<Proof>),
-    /// The user has asked to take it over. These marks of other owners go.
+    /// The user has asked to take it over. These marks of other owners are deleted.
     Claimed(Vec<Proof>),
     /// It cannot become ours.
     Other(Kept),
@@ -218,7 +218,7 @@ impl<'z> Nodes<'z> {
         marks
     }
 
-    /// Returns the marks that go when an RRset is taken over, or `None` if a record other than a
+    /// Returns the marks to delete when an RRset is taken over, or `None` if a record other than a
     /// mark occupies the `place` of ours.
     pub(super) fn claim(&self, name: &Name, rtype: Rtype, place: &Name) -> Option<Vec<Proof>> {
         if self.raw(place, Rtype::CNAME).is_some() {
