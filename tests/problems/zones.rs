@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::{Launch, Signal, free_port, wait_for};
+use portolan_testkit::process::{Launch, Signal, clock, free_port, wait_for};
 
 use super::files::{await_healthy, corefile, serve, write};
 use super::{await_cleared, await_raised};
@@ -169,6 +169,31 @@ fn a_copy_is_stale_while_the_serial_of_its_primary_is_lower() -> anyhow::Result<
     write(&primary, "db", &zone(8, 3600))?;
     reload(&primary, &transfer_to(&site.ports.server().to_string()))?;
     await_cleared(&site, "zone_stale")
+}
+
+#[test]
+fn a_failing_primary_is_named_beside_one_with_a_lower_serial() -> anyhow::Result<()> {
+    let behind = serve(&transfer_to("*"), &[("db", &zone(1, 3600))])?;
+    let failing = serve("file db example.net", &[("db", &zone(7, 3600))])?;
+    let primaries = format!("{} {}", behind.ports.server(), failing.ports.server());
+    let site = serve(
+        &secondary_of(&primaries, "store copies"),
+        &[("copies/example.org.zone", &stored(&zone(7, 3600)))],
+    )?;
+    await_raised(&site, "zone_stale", "is lower than 7")?;
+    await_raised(&site, "zone_stale", "has loaded the zone").map(drop)
+}
+
+#[test]
+fn a_copy_that_expires_at_once_is_refreshed_once_a_second() -> anyhow::Result<()> {
+    let directives = format!("log\n{}", transfer_to("*"));
+    let primary = serve(&directives, &[("db", &zone(1, 0))])?;
+    let started = clock();
+    let _site = serve(&secondary_of(&primary.ports.server().to_string(), ""), &[])?;
+    primary.await_count("SOA IN example.org.", 3)?;
+    let elapsed = started.elapsed();
+    ensure!(elapsed >= Duration::from_secs(2), "{elapsed:?}");
+    Ok(())
 }
 
 #[test]

@@ -233,8 +233,11 @@ impl Copies {
                 biased;
                 () = at(expires) => {
                     copy.expire();
-                    // A primary with a lower serial can replace the copy now.
-                    copy.ask(None).await;
+                    // A primary with a lower serial can replace the copy now. An unconditional query
+                    // would never pause for a zone whose EXPIRE is zero.
+                    if copy.error.as_ref().is_some_and(|it| it.is_lower_serial) {
+                        copy.ask(None).await;
+                    }
                 }
                 () = wake.notified() => {
                     copy.schedule.notified(now());
@@ -330,6 +333,10 @@ impl<'c> Upkeep<'c> {
             }
         };
         if expires.is_some_and(|end| end <= now()) && result.is_err() {
+            // The result may have arrived before the timer fired.
+            if self.is_served() {
+                self.withdraw();
+            }
             self.schedule.expired();
         }
         match result {
@@ -461,7 +468,8 @@ impl<'c> Upkeep<'c> {
                 serials.retain(|(serial, ..)| is_newer(*serial, own));
             } else if let Some((serial, _, primary)) = serials.first().filter(|_| self.is_served())
             {
-                return Err(RefreshError::serial_went_back(primary.server, *serial, own));
+                let error = RefreshError::serial_went_back(primary.server, *serial, own);
+                return Err(error.after(failures));
             } else {
                 // RFC 1034 §4.3.5: an expired copy is discarded, so any serial replaces it.
                 base = None;

@@ -27,7 +27,7 @@ pub(crate) struct RefreshError {
     pub(crate) cause: String,
     /// How to fix the first of them.
     remedy: String,
-    /// Whether the primaries answer, but all with a lower serial than that of the copy.
+    /// Whether some primaries answer, but all of these with a lower serial than that of the copy.
     pub(crate) is_lower_serial: bool,
 }
 
@@ -67,6 +67,18 @@ impl RefreshError {
                  transferred again when the copy has expired."
             ),
             is_lower_serial: true,
+        }
+    }
+
+    /// Puts the failures of other primaries first, because one of them may have the current serial.
+    pub(crate) fn after(self, failures: Option<Self>) -> Self {
+        match failures {
+            Some(Self { cause, remedy, .. }) => Self {
+                cause: format!("{cause}; {}", self.cause),
+                remedy,
+                ..self
+            },
+            None => self,
         }
     }
 }
