@@ -1,7 +1,7 @@
 //! Checks the length of digests whose algorithm fixes it.
 //!
-//! BIND cannot parse a message that contains such a record with another length. One digest that was
-//! cut when it was pasted would therefore stop every transfer of its zone.
+//! For most types, BIND cannot parse a message that contains a digest of another length. One digest
+//! that was cut when it was pasted would therefore stop every transfer of its zone.
 
 use portolan_proto::Rtype;
 
@@ -18,6 +18,14 @@ pub(crate) fn check(rtype: Rtype, rdata: &[u8]) -> Result<(), WrongLength> {
         Some((expected, found)) if expected != found => Err(WrongLength { expected, found }),
         _ => Ok(()),
     }
+}
+
+/// Returns whether a record of this type has to be left out if its digest has the wrong length.
+///
+/// BIND accepts any length in DHCID, TLSA and SMIMEA records. Leaving one out would invalidate the
+/// signature of its RRset in a zone that was signed elsewhere.
+pub(crate) fn breaks_transfers(rtype: Rtype) -> bool {
+    !matches!(rtype.0, 49 | 52 | 53)
 }
 
 /// Returns the required and the actual length.

@@ -187,7 +187,8 @@ pub(crate) fn taken(
 
 /// Whether octets can be a record of a type.
 pub(crate) fn is_sound(rtype: Rtype, rdata: &[u8]) -> bool {
-    !is_meta(rtype) && is_well_formed(rtype, rdata) && digest::check(rtype, rdata).is_ok()
+    let is_left_out = digest::breaks_transfers(rtype) && digest::check(rtype, rdata).is_err();
+    !is_meta(rtype) && is_well_formed(rtype, rdata) && !is_left_out
 }
 
 fn is_well_formed(rtype: Rtype, rdata: &[u8]) -> bool {
@@ -199,14 +200,21 @@ fn is_well_formed(rtype: Rtype, rdata: &[u8]) -> bool {
 impl Records {
     /// Adds a record to the zone `apex`, or warns that it is left out.
     fn add(&mut self, apex: &Name, record: Record) {
+        let place = record.place;
         let doubt = if !record.owner.is_within(apex) {
             Doubt::OutOfZone(record.owner, apex.clone())
         } else if let Err(length) = digest::check(record.rtype, &record.rdata) {
-            Doubt::DigestLength(record.owner, record.rtype, length.found, length.expected)
+            let (owner, rtype) = (record.owner.clone(), record.rtype);
+            if digest::breaks_transfers(rtype) {
+                Doubt::DigestLength(owner, rtype, length.found, length.expected)
+            } else {
+                self.records.push(record);
+                Doubt::UnusableDigest(owner, rtype, length.found, length.expected)
+            }
         } else {
             return self.records.push(record);
         };
-        self.warn(Some(record.place), doubt);
+        self.warn(Some(place), doubt);
     }
 
     /// Notes what looks like a mistake.

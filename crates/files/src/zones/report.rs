@@ -195,6 +195,7 @@ fn is_served_anyway(warning: &Warning) -> bool {
             | Doubt::LongTtl
             | Doubt::MovedSoa(_)
             | Doubt::DoubledQuotes
+            | Doubt::UnusableDigest(..)
     )
 }
 

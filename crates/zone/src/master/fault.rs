@@ -171,6 +171,13 @@ pub enum Doubt {
         rtype = type_name(*.1)
     )]
     DigestLength(Name, Rtype, usize, usize),
+    /// Like [`DigestLength`](Self::DigestLength), but for a type whose record is still served.
+    #[error(
+        "the digest in the {rtype} record of {0} has {2} bytes, but its algorithm requires {3}: \
+         it can never match; copy the whole digest again",
+        rtype = type_name(*.1)
+    )]
+    UnusableDigest(Name, Rtype, usize, usize),
     /// The apex is an alias, beside its SOA.
     #[error("the apex {0} is an alias beside its other records: other servers will not take it")]
     AliasAtApex(Name),

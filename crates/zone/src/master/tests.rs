@@ -303,7 +303,7 @@ fn doubled_quotes_are_read_as_single_ones() {
 }
 
 #[test]
-fn a_digest_of_the_wrong_length_is_left_out_and_reported_with_its_line() {
+fn a_digest_of_the_wrong_length_is_reported_with_its_line_and_left_out_if_bind_rejects_it() {
     let without = shown(&read(ZONE).unwrap());
     for (start, length) in [
         ("DS 1 13 1", 20),
@@ -331,7 +331,8 @@ fn a_digest_of_the_wrong_length_is_left_out_and_reported_with_its_line() {
                 loaded.warnings[0].to_string().starts_with(&expected),
                 "{start}"
             );
-            assert_eq!(shown(&loaded), without, "{start}");
+            let is_served = matches!(rtype, "TLSA" | "SMIMEA");
+            assert_eq!(shown(&loaded) != without, is_served, "{start}");
         }
     }
     for (record, warnings) in [
@@ -345,6 +346,18 @@ fn a_digest_of_the_wrong_length_is_left_out_and_reported_with_its_line() {
         let loaded = read(&format!("{ZONE}x {record}\n")).unwrap();
         assert_eq!(loaded.warnings.len(), warnings, "{record}");
     }
+}
+
+#[test]
+fn a_transfer_keeps_a_tlsa_record_whose_digest_has_the_wrong_length() {
+    let records = [
+        "example.org. SOA a b 1 2 3 4 5",
+        "example.org. TLSA 3 1 1 ab",
+    ];
+    let records = records.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
+    assert!(is_sound(records[1].rtype, &records[1].rdata));
+    let loaded = Zone::from_records(&records[0].owner.clone(), records).unwrap();
+    assert_eq!(loaded.zone.record_count(), 2);
 }
 
 #[test]
