@@ -16,6 +16,9 @@ const PIECE: usize = 12;
 /// Longer words are public keys or certificates.
 const MAX_LENGTH: usize = 200;
 
+/// Messages may shorten a longer word, which then no longer matches as a whole.
+const MAX_UNSHORTENED: usize = 64;
+
 const MAX_PIECES: usize = 500_000;
 const MAX_PHRASES: usize = 1_000;
 
@@ -29,7 +32,7 @@ const PLACEHOLDER: &str = "[hidden]";
 /// They are kept and compared in lowercase, because a word that is read as a name loses its case.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secrets {
-    /// Every piece of the words that look random.
+    /// Every piece of the words that look random, and of long secrets.
     pieces: BTreeSet<[u8; PIECE]>,
     /// Secrets that are known by their context. They may be ordinary words, so they match only
     /// as a whole.
@@ -106,11 +109,8 @@ impl Secrets {
             let word = part.trim_end_matches(|it| !is_part(it));
             let after = part.chars().next_back();
             let is_label = before == Some('.') || after == Some('.');
-            if looks_random(word, after == Some('='), is_label) && self.pieces.len() < MAX_PIECES {
-                let lower = word.to_ascii_lowercase();
-                let pieces = lower.as_bytes().windows(PIECE);
-                self.pieces
-                    .extend(pieces.filter_map(|it| <[u8; PIECE]>::try_from(it).ok()));
+            if looks_random(word, after == Some('='), is_label) {
+                self.add_pieces(word);
             }
             before = after;
         }
@@ -160,7 +160,18 @@ impl Secrets {
         }
     }
 
+    fn add_pieces(&mut self, word: &str) {
+        let room = MAX_PIECES.saturating_sub(self.pieces.len());
+        let lower = word.to_ascii_lowercase();
+        let pieces = lower.as_bytes().windows(PIECE).take(room);
+        self.pieces
+            .extend(pieces.filter_map(|it| <[u8; PIECE]>::try_from(it).ok()));
+    }
+
     fn add_phrase(&mut self, phrase: &str) {
+        if phrase.len() > MAX_UNSHORTENED && !phrase.contains(char::is_whitespace) {
+            self.add_pieces(phrase);
+        }
         if (MIN_PHRASE..=MAX_LENGTH).contains(&phrase.len()) && self.phrases.len() < MAX_PHRASES {
             self.phrases.insert(phrase.to_ascii_lowercase());
         }

@@ -116,6 +116,18 @@ fn a_variable_with_a_secret_name_is_hidden_whatever_its_value() {
 }
 
 #[test]
+fn a_long_token_is_hidden_even_if_the_message_shortens_it() {
+    for repetitions in [10, 15, 100] {
+        let token = "eyJhbGciOiJIUzI1.".repeat(repetitions);
+        let errors = load_with(". {\n{$MY_TOKEN}\n}", &[("MY_TOKEN", &token)]).unwrap_err();
+        assert!(
+            !errors.to_ascii_lowercase().contains("eyjhbgci"),
+            "{errors}"
+        );
+    }
+}
+
+#[test]
 fn a_secret_in_the_wrong_variable_is_hidden() {
     for name in [
         "CLUSTER_SECRET_FILE",
