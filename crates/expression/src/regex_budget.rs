@@ -33,7 +33,8 @@ pub fn with_regex_budget<T>(read: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Compiles a pattern, and charges it to the budget if there is one.
+/// Compiles a pattern, and charges it to the budget if there is one. A pattern that is too large is
+/// charged as well, because finding that out takes as long as compiling it.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, Error> {
     let Some(remaining) = REMAINING.get() else {
         return Regex::new(pattern);
@@ -41,6 +42,7 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, Error> {
     let mut too_big = 0;
     for size in SIZES {
         if size > remaining {
+            REMAINING.set(Some(0));
             return Err(Error::Syntax(format!(
                 "the regular expressions of the configuration compile to more than {} MiB; use \
                  fewer of them, or smaller repetition counts",
@@ -56,5 +58,32 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, Error> {
             }
         }
     }
+    REMAINING.set(Some(remaining.saturating_sub(too_big)));
     Err(Error::CompiledTooBig(too_big))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HUGE: &str = "((a{1000}){1000}){1000}";
+
+    #[test]
+    fn a_pattern_that_is_too_large_is_charged() {
+        with_regex_budget(|| {
+            assert!(matches!(compile(HUGE), Err(Error::CompiledTooBig(_))));
+            assert_eq!(REMAINING.get(), Some(MAX_TOTAL - (10 << 20)));
+        });
+    }
+
+    #[test]
+    fn nothing_is_compiled_once_the_budget_is_exceeded() {
+        with_regex_budget(|| {
+            REMAINING.set(Some(1 << 20));
+            for pattern in [HUGE, "a"] {
+                let error = compile(pattern).unwrap_err().to_string();
+                assert!(error.contains("more than 256 MiB"), "{error}");
+            }
+        });
+    }
 }
