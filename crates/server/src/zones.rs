@@ -84,7 +84,7 @@ impl ZoneStage {
 
     /// Sets whether answers come with the NS records of their zone, as they do from CoreDNS.
     #[must_use]
-    pub fn like_coredns(self, adds_name_servers: bool) -> Self {
+    pub fn with_name_servers(self, adds_name_servers: bool) -> Self {
         Self {
             adds_name_servers,
             ..self

@@ -185,7 +185,7 @@ impl ZoneOrigins {
             return Ok(None);
         };
         let plugin = first.plugin;
-        let is_like_coredns = matches!(plugin, "file" | "auto" | "secondary");
+        let has_files_or_copies = matches!(plugin, "file" | "auto" | "secondary");
         let fallthrough = given.iter().flat_map(|given| given.fallthrough.clone());
         let fallthrough = fallthrough.collect();
         let served = ServedZones::default();
@@ -196,7 +196,7 @@ impl ZoneOrigins {
                 .map(|it| (it.plugin, it.zones.clone()))
                 .collect(),
         };
-        if is_like_coredns {
+        if has_files_or_copies {
             let report = presigned::report_expiry(shown.clone());
             tasks.spawn(stop.clone().run_until_cancelled_owned(report));
         }
@@ -234,7 +234,7 @@ impl ZoneOrigins {
         together::serve(assembly, secondaries.servers, &self.builder, tasks, stop).await;
         let stage = Arc::new(
             ZoneStage::new(plugin, served, fallthrough)
-                .like_coredns(is_like_coredns)
+                .with_name_servers(has_files_or_copies)
                 .choosing(pools)
                 .signing(signing),
         );

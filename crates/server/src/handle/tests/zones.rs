@@ -249,7 +249,7 @@ fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
     let text = format!("www A 192.0.2.1\n{}", full.collect::<String>());
     let routing = routing(BlockParts {
         zones: vec![Arc::new(
-            stage(&[("a.test", &text)], &[]).like_coredns(true),
+            stage(&[("a.test", &text)], &[]).with_name_servers(true),
         )],
         ..BlockParts::default()
     });
