@@ -206,11 +206,7 @@ fn each_listener_has_its_own_verdict() -> anyhow::Result<()> {
             by_port(443),
         ),
         (json!([whole]), by_name("lan"), by_name("pub")),
-        (
-            json!([whole, by_name("pub")]),
-            whole.clone(),
-            by_name("pub"),
-        ),
+        (json!([whole, by_name("pub")]), whole, by_name("pub")),
     ] {
         let route = route("a", "a.lan.example.org a.pub.example.org", "g g")
             .with("spec.parentRefs", parents)

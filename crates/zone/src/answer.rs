@@ -215,7 +215,7 @@ impl Search<'_> {
         let tree = self
             .zone
             .nsec3()
-            .map_or(self.zone.tree(), Nsec3Chain::names);
+            .map_or_else(|| self.zone.tree(), Nsec3Chain::names);
         let octets = key.octets();
         let (spot, before) = tree.locate(octets);
         match spot {

@@ -366,7 +366,9 @@ impl Reader<'_, '_> {
             None => {}
         }
         if rtype == Rtype::SOA && owner != *self.apex {
-            self.found.foreign_soa.get_or_insert((owner.clone(), place));
+            self.found
+                .foreign_soa
+                .get_or_insert_with(|| (owner.clone(), place));
         }
         if entry.has_doubled_quotes {
             self.found.warn(Some(place), Doubt::DoubledQuotes);

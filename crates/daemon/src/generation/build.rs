@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_config as config;
 use portolan_config::{Config, Scheme, ServerBlock};
+use portolan_forward::{Predecessors, Resolver};
 use portolan_proto::Name;
 use portolan_server::{Block, BlockParts, Hooks, ListenAddr, Routing};
 use portolan_telemetry::admin::{Endpoint, Serves};
@@ -39,7 +40,7 @@ pub(super) struct Build<'a> {
     routes: BTreeMap<ListenAddr, Vec<(Name, Arc<Block>)>>,
     /// The listeners that have a block with `prometheus`.
     exported: BTreeSet<ListenAddr>,
-    predecessors: Arc<portolan_forward::Predecessors>,
+    predecessors: Arc<Predecessors>,
 }
 
 // === impl Build ===
@@ -111,10 +112,7 @@ impl<'a> Build<'a> {
             .find_map(|it| it.shown().tellers.pools().cloned());
         let publishers = publish::planned(block, &sources);
         self.next.publishers.extend(publishers);
-        let (caches, stop) = (&mut self.next.lasting.caches, &self.next.stop);
-        let previous = Arc::clone(&self.predecessors);
-        let resolver =
-            upstreams::resolver(block, previous, &before.caches, caches, self.parts, stop).await?;
+        let resolver = self.resolver(block).await?;
         let families = &self.parts.server_families;
         let around = Surroundings {
             zones: &self.parts.zones,
@@ -199,6 +197,12 @@ impl<'a> Build<'a> {
         let shown = BlockAtWork::new(block, &local.layers, pipeline.shown_zones, resolver, shown);
         self.next.blocks.push(shown);
         Ok(())
+    }
+
+    async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
+        let (before, next) = (&self.before.caches, &mut self.next.lasting.caches);
+        let previous = Arc::clone(&self.predecessors);
+        upstreams::resolver(block, previous, before, next, self.parts, &self.next.stop).await
     }
 
     /// Adds the admin endpoints of a block.

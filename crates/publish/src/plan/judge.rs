@@ -127,7 +127,15 @@ impl Judge<'_> {
             return Verdict::default();
         };
         let mut managed = held.iter().filter(|held| self.has(held.rtype));
-        let blocked = managed.find_map(|held| held.blocks(sets.contains_key(&held.rtype)));
+        let mut blocked = managed.find_map(|held| held.blocks(sets.contains_key(&held.rtype)));
+        let mut wanted = held.iter().filter(|held| sets.contains_key(&held.rtype));
+        if let Some(kept) = &mut blocked
+            && !sets.is_empty()
+            && wanted.all(|held| held.set.is_some() && self.may_delete(held))
+        {
+            kept.why
+                .push_str(", and stays beside the addresses that are published");
+        }
         let may_go = self.may_delete(alias) && blocked.is_none();
         if alias.set.is_some() && !may_go {
             let why = "addresses cannot stand beside its alias".to_owned();

@@ -73,8 +73,12 @@ fn ending(zone: &ZoneState, take_over: &BTreeSet<Name>) -> Ending {
     let mut states = zone.report.names.values().map(|entry| entry.state);
     let is_left = states.any(|it| matches!(it, State::Held | State::Refused | State::Waiting));
     let mut requested = take_over.iter().filter_map(|it| zone.report.names.get(it));
-    let is_blocked =
-        requested.any(|it| matches!(it.state, State::Manual | State::Foreign | State::Conflict));
+    let is_blocked = requested.any(|it| {
+        matches!(
+            it.state,
+            State::Manual | State::Foreign | State::Conflict | State::Private | State::Waiting
+        )
+    });
     match zone.report.failure {
         Some(_) => Ending::Failed,
         None if is_left || is_blocked || !zone.dry.is_empty() => Ending::Left,

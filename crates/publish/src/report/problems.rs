@@ -101,7 +101,8 @@ pub(crate) fn remedy(
         }
         State::Manual => {
             "If another program keeps the records of one type, leave that type out of 'types'. \
-             Otherwise correct the cause, or choose another name."
+             Otherwise give the source an address of that type and take the name over, or choose \
+             another name."
         }
         State::Foreign => {
             "Take the name over with 'adopt', leave the other owner's record type out of 'types', \
@@ -124,7 +125,8 @@ pub(crate) fn takeover_remedy(name: &Name, state: State) -> String {
              its names. Otherwise choose another name."
         ),
         _ => format!(
-            "Stop any other program that updates the record, then run {command} to take it over."
+            "Stop any other program that updates the record, then run {command} to take it over. \
+             To see the change first, add --once --dry-run."
         ),
     }
 }

@@ -1,6 +1,6 @@
 //! The `providerSpecific` properties of a webhook's endpoints.
 //!
-//! A listing does not show which properties came from a source. MikroTik's webhook lists
+//! A listing does not show which properties came from a source. The `MikroTik` webhook lists
 //! `webhook/comment` as `comment` and adds the router's defaults, and most others list none. So
 //! the publisher remembers what it has given, and keeps all other properties.
 

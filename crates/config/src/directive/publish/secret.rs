@@ -140,7 +140,7 @@ pub(super) fn key(
     let text = scope.variable(&variable);
     let in_variable = text.as_ref().and_then(|text| text.strip_prefix("file:"));
     let file = file.as_ref().map(|token| (token, token.text.as_str()));
-    if let Some((token, file)) = file.or(in_variable.map(|file| (&directive.name, file))) {
+    if let Some((token, file)) = file.or_else(|| in_variable.map(|file| (&directive.name, file))) {
         let path = scope.path(file);
         let key = of_file(&path, named.map(|(_, named)| named));
         let key = key.map_err(|message| error(token, message))?;
