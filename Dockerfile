@@ -8,7 +8,7 @@
 #
 #   docker buildx build --platform linux/arm64 -t portolan .
 #
-# or cross-compiled outside for the second form (docs/container.md). Every base
+# or cross-compiled outside for the second form (docs/install/container.md). Every base
 # image is an argument, for mirrors and for machines without a registry.
 ARG BUSYBOX_IMAGE=busybox:1.37-musl
 ARG CERTIFICATES_IMAGE=alpine:3.22
@@ -47,7 +47,7 @@ ARG BUILD_TIME=unknown
 LABEL org.opencontainers.image.title="Portolan" \
     org.opencontainers.image.description="A DNS server for container hosts" \
     org.opencontainers.image.source="https://github.com/portolan-dns/portolan" \
-    org.opencontainers.image.documentation="https://github.com/portolan-dns/portolan/blob/main/docs/container.md" \
+    org.opencontainers.image.documentation="https://github.com/portolan-dns/portolan/blob/main/docs/install/container.md" \
     org.opencontainers.image.licenses="MIT OR Apache-2.0" \
     org.opencontainers.image.version="${VERSION}" \
     org.opencontainers.image.revision="${REVISION}" \

@@ -24,7 +24,7 @@ idle-dist:
     chrt --idle 0 {{ quote(just_executable()) }} dist
 
 [private]
-debug: clippy doc test
+debug: clippy doc book test
 
 # The sources are formatted.
 fmt:
@@ -37,6 +37,10 @@ clippy:
 # The documentation builds, private items too.
 doc:
     cargo doc --workspace --no-deps --document-private-items --locked
+
+# Build the manual into target/book. The tests in tests/deploy/pages.rs check its links.
+book:
+    mdbook build
 
 # Tests of the debug build, more at a time than there are cores: first those that wait little, then those that mostly wait.
 test:
@@ -51,7 +55,7 @@ test-packed:
 advisories:
     cargo deny --all-features --workspace check advisories
 
-# Cost of a look-up and of a change; cost of a query beside other servers (docs/performance.md).
+# Cost of a look-up and of a change; cost of a query beside other servers (docs/operate/performance.md).
 bench *arguments:
     cargo bench --locked -p portolan-table --bench lookup
     cargo bench --locked --bench queries -- {{ arguments }}
@@ -78,13 +82,13 @@ bench-containers *arguments:
 bench-console *arguments:
     cargo bench --locked --bench console -- {{ arguments }}
 
-# Install peers from Debian, without starting them as services; measure beside them; write docs/peers.md and its plot. A
+# Install peers from Debian, without starting them as services; measure beside them; write docs/internals/peers.md and its plot. A
 # CoreDNS binary takes part if PORTOLAN_BENCH_COREDNS names one.
 bench-peers *arguments: dist
     scripts/setup peers
     @# A file that was just written is cached in pieces of 2 MiB, which count as resident as a whole.
     sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
-    cargo bench --locked --bench queries -- --binary dist/portolan --write docs {{ arguments }}
+    cargo bench --locked --bench queries -- --binary dist/portolan --write docs/internals {{ arguments }}
 
 # The time of the last commit stands for that of a build, so that one commit is compiled once.
 committed := "$(TZ=UTC git log -1 --no-show-signature --date=format-local:%FT%TZ --format=%cd)"

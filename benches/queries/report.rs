@@ -32,7 +32,7 @@ pub(crate) fn page(
     let machine = machine.iter().map(|line| format!("- {line}\n"));
     let tables = all.iter().map(table);
     let head =
-        "# Peers\n\nWritten by `just bench-peers`; see [performance.md](performance.md).\n\n";
+        "# Peers\n\nWritten by `just bench-peers`; see the [benchmark method](benchmarks.md).\n\n";
     [head.to_owned()]
         .into_iter()
         .chain(machine)

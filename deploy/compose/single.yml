@@ -28,7 +28,7 @@ services:
       UPSTREAMS: ${UPSTREAMS:-}
     ports:
       # UDP is published per address, or other containers on this host get no
-      # answers: see "Published ports" in docs/container.md. Add a line for each
+      # answers: see "Published ports" in docs/install/container.md. Add a line for each
       # further address that clients query.
       - "${HOSTIP}:54:54/udp"
       - "127.0.0.1:54:54/udp"

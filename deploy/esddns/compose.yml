@@ -1,5 +1,5 @@
 # In the place of esddns: keeps an A record at Gandi on the public address.
-# docs/wan-migration.md has the steps.
+# docs/migrate/esddns.md has the steps.
 #
 # The image is not published yet: `docker compose build` makes it from this
 # checkout.

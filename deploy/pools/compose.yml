@@ -1,5 +1,5 @@
 # Two web servers behind one name, and a fallback. Loopback addresses stand for
-# three hosts. docs/pool.md, "Try it", says what to do with them.
+# three hosts. docs/reference/directives/pool.md, "Try it", says what to do with them.
 #
 # The image is not published yet: `docker compose build` makes it from this
 # checkout.

@@ -1,5 +1,5 @@
 # Alerts. `severity: page` is for what clients notice or soon will, `ticket` for
-# what somebody should look at by day. docs/runbook.md has the remedies.
+# what somebody should look at by day. docs/operate/runbook.md has the remedies.
 groups:
   - name: portolan
     rules:

@@ -173,8 +173,8 @@ fn corefile_example_is_valid_and_without_warnings() -> anyhow::Result<()> {
 #[test]
 fn every_example_of_the_documentation_is_valid() -> anyhow::Result<()> {
     let mut count = 0;
-    let mut pages: Vec<_> = fs::read_dir(root().join("docs"))?
-        .filter_map(|entry| Some(entry.ok()?.path()))
+    let mut pages: Vec<_> = crate::deploy::files::files_below(&root().join("docs"))?
+        .into_iter()
         .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
         .collect();
     pages.push(root().join("README.md"));

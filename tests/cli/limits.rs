@@ -1,4 +1,4 @@
-//! Each row of docs/limits.md has a test that exceeds its limit under a memory cap.
+//! Each row of docs/operate/limits.md has a test that exceeds its limit under a memory cap.
 //!
 //! The test runner sets the cap: see `memory-cap` in .config/nextest.toml.
 
@@ -15,7 +15,7 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 #[test]
 fn each_row_of_the_manual_has_a_test() -> anyhow::Result<()> {
-    let page = read("docs/limits.md")?;
+    let page = read("docs/operate/limits.md")?;
     let rows = page.lines().filter_map(|line| line.strip_prefix("| "));
     let cells = rows.skip(1).filter_map(|row| row.split(" | ").next());
     let mut documented: Vec<String> = cells.map(without_links).collect();

@@ -163,7 +163,7 @@ fn a_refusal_is_blamed_on_whoever_refused() -> anyhow::Result<()> {
 
 #[test]
 fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<()> {
-    let page = include_str!("../../docs/recipes.md");
+    let page = include_str!("../../docs/guides/routers.md");
     let (_, section) = page
         .split_once("## A public name below")
         .context("no recipe")?;

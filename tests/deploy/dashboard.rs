@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::files::deploy;
 use crate::observe::reference;
 
-/// Fails unless every family in a text is in docs/metrics.md: how many names
+/// Fails unless every family in a text is in docs/reference/metrics.md: how many names
 /// there were.
 pub(super) fn ensure_documented(text: &str) -> anyhow::Result<usize> {
     let documented = reference::documented()?;

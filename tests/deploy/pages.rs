@@ -44,11 +44,11 @@ fn lines_of(page: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn every_page_is_in_the_index() -> anyhow::Result<()> {
-    let index = page("README.md")?;
+    let index = page("SUMMARY.md")?;
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     for file in files_below(&docs)? {
         let name = file.strip_prefix(&docs)?.display().to_string();
-        if name.ends_with(".md") && name != "README.md" {
+        if name.ends_with(".md") && name != "SUMMARY.md" {
             ensure!(index.contains(&format!("]({name}")), "{name} is not in it");
         }
     }
@@ -57,7 +57,8 @@ fn every_page_is_in_the_index() -> anyhow::Result<()> {
 
 #[test]
 fn every_link_leads_somewhere() -> anyhow::Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).canonicalize()?;
+    let book = root.join("docs");
     let own = [
         "README.md",
         "ARCHITECTURE.md",
@@ -65,7 +66,7 @@ fn every_link_leads_somewhere() -> anyhow::Result<()> {
         "CHANGELOG.md",
     ];
     let mut files: Vec<_> = own.iter().map(|name| root.join(name)).collect();
-    files.extend(files_below(&root.join("docs"))?);
+    files.extend(files_below(&book)?);
     files.extend(files_below(&root.join("deploy"))?);
     let mut count = 0;
     for file in files {
@@ -87,6 +88,12 @@ fn every_link_leads_somewhere() -> anyhow::Result<()> {
                 path => file.with_file_name(path),
             };
             ensure!(target.exists(), "{}: {link}", file.display());
+            let leaves_book = file.starts_with(&book) && !target.canonicalize()?.starts_with(&book);
+            ensure!(
+                !leaves_book,
+                "{}: {link} is not in the book",
+                file.display()
+            );
             let is_there = anchor.is_empty() || has_anchor(&fs::read_to_string(&target)?, anchor);
             ensure!(is_there, "{}: {link}", file.display());
             count += 1;
@@ -112,7 +119,7 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 #[test]
 fn lines_of_the_log_are_in_the_sources() -> anyhow::Result<()> {
     let sources = sources()?;
-    let page = page("logs.md")?;
+    let page = page("reference/logs.md")?;
     let mut count = 0;
     for line in lines_of(&page) {
         ensure!(sources.contains(line), "nothing says {line:?}");
@@ -124,8 +131,8 @@ fn lines_of_the_log_are_in_the_sources() -> anyhow::Result<()> {
 
 #[test]
 fn what_is_worth_an_alert_is_in_the_runbook() -> anyhow::Result<()> {
-    let logs = page("logs.md")?;
-    let book = page("runbook.md")?;
+    let logs = page("reference/logs.md")?;
+    let book = page("operate/runbook.md")?;
     let alerts = logs.split("\n### ").find(|part| part.starts_with("Worth"));
     let alerts = alerts.map(|part| format!("\n## Lines\n{part}"));
     let mut count = 0;

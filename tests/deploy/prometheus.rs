@@ -37,7 +37,7 @@ fn alerts_are_about_families_that_there_are() -> anyhow::Result<()> {
 #[test]
 fn every_alert_is_in_the_runbook() -> anyhow::Result<()> {
     let rules = fs::read_to_string(deploy("prometheus/portolan.rules.yml"))?;
-    let book = fs::read_to_string(deploy("../docs/runbook.md"))?;
+    let book = fs::read_to_string(deploy("../docs/operate/runbook.md"))?;
     let alerts = rules.lines().filter_map(|line| line.split_once("alert: "));
     for (_, alert) in alerts {
         ensure!(

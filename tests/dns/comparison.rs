@@ -340,7 +340,7 @@ impl Way {
     }
 
     /// What this server has to say where the resolver says `theirs`; `ours` is
-    /// looked at for what it may say besides (docs/forward.md, "What is not as
+    /// looked at for what it may say besides (docs/reference/directives/forward.md, "What is not as
     /// the upstream says it").
     fn expected(&self, case: &Case, theirs: &Reading, ours: &Reading) -> Reading {
         let mut expected = theirs.clone();

@@ -15,7 +15,7 @@ use super::site::on_loopback;
 use crate::support::portolan;
 
 /// The page about metrics.
-const PAGE: &str = include_str!("../../docs/metrics.md");
+const PAGE: &str = include_str!("../../docs/reference/metrics.md");
 
 /// What the command says that shows members, and whether it succeeds.
 fn ask(arguments: &[&str]) -> anyhow::Result<(bool, String)> {

@@ -1,4 +1,4 @@
-//! docs/metrics.md beside the exposition of a server that has everything.
+//! docs/reference/metrics.md beside the exposition of a server that has everything.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -170,9 +170,9 @@ const KUBERNETES: &str = "k8s.example:@dns {
 /// A zone file.
 const ZONE: &str = "@ 60 SOA ns admin 1 60 60 60 60\n@ NS ns\nns A 192.0.2.1\n";
 
-/// What docs/metrics.md says.
+/// What docs/reference/metrics.md says.
 pub(crate) fn documented() -> anyhow::Result<Reference> {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/metrics.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/metrics.md");
     let text = fs::read_to_string(path)?;
     let mut reference = Reference::new();
     for line in text.lines().filter(|line| line.starts_with("| `")) {
@@ -267,7 +267,10 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let absent: Vec<_> = wanted.difference(&names(&found)).cloned().collect();
     ensure!(is_complete && absent.is_empty(), "not there: {absent:?}");
     let untold: Vec<_> = names(&found).difference(&wanted).cloned().collect();
-    ensure!(untold.is_empty(), "not in docs/metrics.md: {untold:?}");
+    ensure!(
+        untold.is_empty(),
+        "not in docs/reference/metrics.md: {untold:?}"
+    );
     for (name, family) in &documented {
         let real = found.get(name).context("looked for above")?;
         ensure!(real == family, "{name}: {real:?}, not {family:?}");

@@ -34,7 +34,10 @@ fn declared() -> anyhow::Result<BTreeSet<(String, String)>> {
 
 #[test]
 fn the_manual_lists_every_problem_with_its_severity() -> anyhow::Result<()> {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/problems.md"))?;
+    let page = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/docs/reference/problems.md"
+    ))?;
     let rows = page.lines().filter_map(|line| {
         let (code, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
         Some((code.to_owned(), rest.split(' ').next()?.to_owned()))

@@ -100,7 +100,7 @@ impl Member {
             .wait()
             .ok()
             .context("the server does not end")?;
-        // A member recovers from this one (docs/cluster.md); the clients judge how well.
+        // A member recovers from this one (docs/guides/cluster.md); the clients judge how well.
         let is_known = |line: &&str| {
             // The task that leaves the cluster tells of it once more, without the place.
             let is_theirs =

@@ -87,7 +87,7 @@ const OTHERS: &[(&str, &str)] = &[
 ];
 
 /// Directives of CoreDNS, today's and yesterday's, that this server lacks, and
-/// what to do instead, if there is something. docs/directives.md says the same.
+/// what to do instead, if there is something. docs/reference/directives/index.md says the same.
 const FOREIGN: &[(&str, &str)] = &[
     (
         "autopath",
@@ -169,7 +169,8 @@ mod tests {
     #[test]
     fn the_page_says_of_each_foreign_directive_what_the_message_says() {
         // Tests run in the directory of their crate.
-        let page = std::fs::read_to_string("../../docs/directives.md").expect("the page");
+        let page =
+            std::fs::read_to_string("../../docs/reference/directives/index.md").expect("the page");
         let (_, table) = page.split_once("## Not supported").expect("the section");
         let rows = table.lines().filter(|line| line.starts_with("| `"));
         let told: Vec<(String, String)> = rows

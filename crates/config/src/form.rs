@@ -313,7 +313,7 @@ mod tests {
     fn every_directive_is_written_as_on_its_page() {
         for form in FORMS.iter().filter(|form| !form.properties.is_empty()) {
             // Tests run in the directory of their crate.
-            let page = format!("../../docs/{}.md", form.name());
+            let page = format!("../../docs/reference/directives/{}.md", form.name());
             let page = std::fs::read_to_string(&page).expect(&page);
             let (_, syntax) = page.split_once("## Syntax").expect("it has a syntax");
             let written: Vec<&str> = syntax

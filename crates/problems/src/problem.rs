@@ -21,7 +21,7 @@ pub enum Severity {
 /// A named kind of problem. Each component declares its kinds as constants.
 ///
 /// The code is a public interface: it appears in the API, the log and the metric, and is listed
-/// in `docs/problems.md`.
+/// in `docs/reference/problems.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Kind {
     /// How much problems of this kind matter.

@@ -1,4 +1,4 @@
-//! The last copies of zones on disk. docs/secondary.md has the format.
+//! The last copies of zones on disk. docs/reference/directives/secondary.md has the format.
 
 use std::fs;
 use std::fs::File;

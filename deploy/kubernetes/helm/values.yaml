@@ -1,5 +1,5 @@
 # Values for the chart of k8s_gateway, version 3.7. An existing release needs
-# only `image`: see docs/k8s-migration.md.
+# only `image`: see docs/migrate/k8s_gateway.md.
 image:
   registry: ghcr.io
   repository: portolan-dns/portolan

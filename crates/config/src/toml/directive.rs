@@ -311,7 +311,7 @@ mod tests {
     #[test]
     fn every_key_is_on_the_page_about_toml() {
         // Tests run in the directory of their crate.
-        let page = std::fs::read_to_string("../../docs/toml.md").expect("the page");
+        let page = std::fs::read_to_string("../../docs/reference/toml.md").expect("the page");
         for form in FORMS {
             let parts = form
                 .properties
