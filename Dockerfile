@@ -1,23 +1,24 @@
-# The image: a static binary, wget and a shell for health checks, certificates of
-# authorities, and nothing else.
+# The image contains only a static binary, CA certificates, and a BusyBox shell with
+# wget and nslookup for health checks.
 #
 #   docker build -t portolan .                      compile in a container
-#   docker build -t portolan --target prebuilt .    take dist/portolan, made before: `just image`
+#   docker build -t portolan --target prebuilt .    use an existing dist/portolan, as `just image` does
 #
-# Another architecture is either compiled under emulation,
+# To build for another architecture, either compile under emulation:
 #
 #   docker buildx build --platform linux/arm64 -t portolan .
 #
-# or cross-compiled outside for the second form (docs/install/container.md). Every base
-# image is an argument, for mirrors and for machines without a registry.
+# or cross-compile on the host and use the `prebuilt` target (see
+# docs/install/container.md). Each base image is a build argument, so that you can use a
+# mirror or build without a registry.
 ARG BUSYBOX_IMAGE=busybox:1.37-musl
 ARG CERTIFICATES_IMAGE=alpine:3.22
 ARG RUST_IMAGE=rust:1.95-alpine
 
 FROM ${CERTIFICATES_IMAGE} AS certificates
 
-# What is in the image beside the binary. The applets are names of one program;
-# it has no others, and none of them runs as anybody else.
+# This stage collects the files of the image, except the Portolan binary. The BusyBox
+# applets are links to one program, and no file is setuid or setgid.
 FROM ${BUSYBOX_IMAGE} AS files
 COPY deploy/image/etc /image/etc
 COPY NOTICE /image/usr/share/doc/portolan/NOTICE
@@ -30,16 +31,17 @@ RUN ["/bin/busybox", "sh", "-c", "set -e; \
     /bin/busybox chmod -R u=rwX,go=rX /image; \
     /bin/busybox chmod 755 /image/bin/busybox"]
 
-# Everything but the binary. It starts as root, takes the group of the Docker
-# socket and becomes user 1000 by itself; `user: "1000:1000"` is fine as well.
+# This stage is the image without the binary. Portolan starts as root, joins the group
+# of the Docker socket and then switches to user 1000. You can also start it with `user:
+# "1000:1000"`.
 FROM scratch AS base
 COPY --from=files /image /
 ENV PATH=/bin
-# Where a Corefile is looked for.
+# Portolan looks for a Corefile in the working directory.
 WORKDIR /etc/coredns
 EXPOSE 54/udp 54/tcp 5454/tcp 8080/tcp 8081/tcp 9153/tcp 7946/udp 7946/tcp 8889/udp
 ENTRYPOINT ["/bin/portolan"]
-# Asks at the address of the configuration's `health`.
+# `portolan health` connects to the address of the `health` directive.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=3 CMD ["/bin/portolan", "health"]
 ARG VERSION=0.1.0
 ARG REVISION=unknown
@@ -56,8 +58,8 @@ LABEL org.opencontainers.image.title="Portolan" \
 FROM base AS prebuilt
 COPY dist/portolan /bin/portolan
 
-# The target of Alpine's toolchain is the static one, musl being its C library.
-# Another image needs that target and a C compiler for it beside its own.
+# Alpine's Rust toolchain builds static musl binaries by default. Any other RUST_IMAGE
+# needs the musl target and a C compiler for that target.
 FROM ${RUST_IMAGE} AS build
 RUN command -v cc >/dev/null || apk add --no-cache gcc musl-dev
 WORKDIR /source

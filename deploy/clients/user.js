@@ -1,5 +1,6 @@
-// DNS over HTTPS for Firefox. Mode 2 falls back to the system's DNS away from home, 3 never does.
+// Configures Firefox for DNS over HTTPS. Mode 2 falls back to the system's DNS if the
+// server is unreachable, for example away from home. Mode 3 never falls back.
 user_pref("network.trr.mode", 2);
 user_pref("network.trr.uri", "https://dns.example.org/dns-query");
-// Names of containers have private addresses.
+// Accept private addresses in answers, because container names point to them.
 user_pref("network.trr.allow-rfc1918", true);

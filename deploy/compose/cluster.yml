@@ -1,18 +1,20 @@
-# One of several hosts that answer for each other's containers. The same file on
-# each host, with a .env file beside it:
+# Runs Portolan as one member of a cluster, in which every host answers for the
+# containers of all hosts. Use this file on each host, with a .env file next to it:
 #
-#   HOSTIP=192.168.16.61                              # this host
-#   NODE_NAME=host-a                                  # this host
-#   CLUSTER_SEEDS=192.168.16.61,192.168.16.62         # all hosts, itself too
-#   CLUSTER_SECRET=...                                # the same everywhere: openssl rand -hex 16
+#   HOSTIP=192.168.16.61                              # the address of this host
+#   NODE_NAME=host-a                                  # a unique name for this host
+#   CLUSTER_SEEDS=192.168.16.61,192.168.16.62         # all hosts, including this one
+#   CLUSTER_SECRET=...                                # the same on all hosts: openssl rand -hex 16
 #   DOCKER_GID=999                                    # stat -c %g /var/run/docker.sock
 #
-# Port 7946 has to be open between the hosts, over UDP and TCP, and has to keep
-# its number. Broadcasts do not leave a container's own network, so there have to
-# be seeds; host.yml finds members without.
+# Open UDP and TCP port 7946 between the hosts, and do not map it to another port
+# number. CLUSTER_SEEDS is required because discovery broadcasts do not leave the
+# container's network. With host.yml, members find each other without seeds.
 #
-# The image is not published yet: `docker compose -f cluster.yml build` makes it
-# from this checkout. For a socket that goes stale see socket-directory.yml.
+# The image is not published yet. Build it from this checkout with
+# `docker compose -f cluster.yml build`.
+#
+# If Portolan loses the Docker socket when Docker restarts, see socket-directory.yml.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
@@ -20,20 +22,20 @@ services:
     container_name: portolan
     restart: unless-stopped
     user: "1000:1000"
-    group_add: ["${DOCKER_GID:?the group of the socket: stat -c %g /var/run/docker.sock}"]
+    group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /var/run/docker.sock}"]
     cap_drop: [ALL]
     cap_add: [NET_BIND_SERVICE]
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      HOSTIP: ${HOSTIP:?the address of this host, such as 192.168.16.61}
-      # Upstream servers, separated by spaces; default: see coredns/Corefile.
+      HOSTIP: ${HOSTIP:?set it to the address of this host, such as 192.168.16.61}
+      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       CLUSTER_ENABLED: "true"
-      NODE_NAME: ${NODE_NAME:?a name of this host, another one on each}
-      CLUSTER_SEEDS: ${CLUSTER_SEEDS:?addresses of all hosts, separated by commas}
-      CLUSTER_SECRET: ${CLUSTER_SECRET:?16, 24 or 32 characters, the same on all hosts}
-      # Others reach this member by its host's address, not by the container's.
+      NODE_NAME: ${NODE_NAME:?set it to a name that is unique to this host}
+      CLUSTER_SEEDS: ${CLUSTER_SEEDS:?set it to the addresses of all hosts, separated by commas}
+      CLUSTER_SECRET: ${CLUSTER_SECRET:?set it to 16, 24 or 32 characters, the same on all hosts}
+      # Other members must connect to the host's address instead of the container's.
       CLUSTER_ADVERTISE_ADDR: ${HOSTIP}
     ports:
       # UDP is published per address, or other containers on this host get no

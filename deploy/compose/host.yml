@@ -1,14 +1,18 @@
-# In the network of the host: the address of the host is found out, clients are
-# seen with their own addresses, and members of a cluster find each other by
-# broadcast. No variable is needed for one host.
+# Runs Portolan in the host network. Portolan then detects the host's address, sees the
+# real addresses of clients, and finds cluster members by broadcast. A single host needs
+# no environment variables.
 #
 #   docker compose -f host.yml up -d
 #
-# Ports 54, 8080, 8081, 8181 and 9153 are the host's own then: change what is taken in
-# coredns/Corefile. For a cluster set CLUSTER_ENABLED=true and CLUSTER_SECRET.
+# Portolan opens ports 54, 8080, 8081, 8181 and 9153 directly on the host. If one is
+# already in use, change it in coredns/Corefile, or set COREDNS_VERSION_PORT under
+# `environment` to move port 8081. To form a cluster, set CLUSTER_ENABLED=true and
+# CLUSTER_SECRET.
 #
-# The image is not published yet: `docker compose -f host.yml build` makes it
-# from this checkout. For a socket that goes stale see socket-directory.yml.
+# The image is not published yet. Build it from this checkout with
+# `docker compose -f host.yml build`.
+#
+# If Portolan loses the Docker socket when Docker restarts, see socket-directory.yml.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
@@ -16,15 +20,15 @@ services:
     container_name: portolan
     restart: unless-stopped
     network_mode: host
-    # Port 54 is privileged here, so it starts as root, opens its ports, takes
-    # the group of the socket and becomes user 1000.
+    # Port 54 is privileged in the host network, so Portolan starts as root, opens its
+    # ports, joins the group of the Docker socket and switches to user 1000.
     cap_drop: [ALL]
     cap_add: [NET_BIND_SERVICE, SETUID, SETGID]
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
       HOSTIP: ${HOSTIP:-}
-      # Upstream servers, separated by spaces; default: see coredns/Corefile.
+      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       NODE_NAME: ${NODE_NAME:-}
       CLUSTER_ENABLED: ${CLUSTER_ENABLED:-}

@@ -1,4 +1,5 @@
-# Publishes the names of this host's containers at Cloudflare, and answers nobody.
+# Publishes the names of this host's containers to Cloudflare. This setup does not
+# answer DNS queries from clients.
 #
 # Put your zone and owner into publish/Corefile, and the token into a file that
 # only user 1000 can read:
@@ -6,20 +7,20 @@
 #   install -o 1000 -m 400 /dev/stdin cloudflare.token
 #   HOSTIP=203.0.113.7 DOCKER_GID=$(stat -c %g /var/run/docker.sock) docker compose -f publish.yml up -d
 #
-# The image is not published yet: `docker compose -f publish.yml build` makes it
-# from this checkout.
+# The image is not published yet. Build it from this checkout with
+# `docker compose -f publish.yml build`.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
     build: ../..
     restart: unless-stopped
     user: "1000:1000"
-    group_add: ["${DOCKER_GID:?the group of the socket: stat -c %g /var/run/docker.sock}"]
+    group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /var/run/docker.sock}"]
     cap_drop: [ALL]
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      HOSTIP: ${HOSTIP:?the public address of this host, such as 203.0.113.7}
+      HOSTIP: ${HOSTIP:?set it to the public address of this host, such as 203.0.113.7}
       CF_API_TOKEN: file:/run/secrets/cloudflare
     secrets: [cloudflare]
     ports:

@@ -1,30 +1,31 @@
-# One host, as unprivileged as it gets.
+# Runs Portolan on a single host with the fewest possible privileges.
 #
 #   HOSTIP=192.168.16.61 DOCKER_GID=$(stat -c %g /var/run/docker.sock) docker compose -f single.yml up -d
 #
-# The image is not published yet: `docker compose -f single.yml build` makes it
-# from this checkout.
+# The image is not published yet. Build it from this checkout with
+# `docker compose -f single.yml build`.
 #
-# A stale socket: a socket that is mounted as a single file is that file for as
-# long as the container runs. Where a restart of dockerd makes a new one, names
-# stay as they were until this container is restarted. See socket-directory.yml.
+# This file mounts the Docker socket as a single file. If a restart of dockerd recreates
+# the socket, the container still sees the old one, and names are not updated until you
+# restart the container. socket-directory.yml avoids this.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
     build: ../..
     container_name: portolan
     restart: unless-stopped
-    # No root at any time. The socket's group lets it read the engine's events.
+    # Portolan never runs as root. The group of the socket gives it access to Docker.
     user: "1000:1000"
-    group_add: ["${DOCKER_GID:?the group of the socket: stat -c %g /var/run/docker.sock}"]
+    group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /var/run/docker.sock}"]
     cap_drop: [ALL]
     cap_add: [NET_BIND_SERVICE]
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      # Where names point. In a network of its own the container cannot find out.
-      HOSTIP: ${HOSTIP:?the address of this host, such as 192.168.16.61}
-      # Upstream servers, separated by spaces; default: see coredns/Corefile.
+      # The address that container names point to. A container with its own network
+      # cannot detect the address of the host.
+      HOSTIP: ${HOSTIP:?set it to the address of this host, such as 192.168.16.61}
+      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
     ports:
       # UDP is published per address, or other containers on this host get no
@@ -34,11 +35,11 @@ services:
       - "127.0.0.1:54:54/udp"
       - "54:54/tcp"
       - "8080:8080"               # /health
-      - "127.0.0.1:9153:9153"     # /metrics; without 127.0.0.1 for a Prometheus elsewhere
+      - "127.0.0.1:9153:9153"     # /metrics; remove 127.0.0.1 if Prometheus is on another host
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock:ro
-      # Directories, not files: an editor replaces a file, and a single mounted
-      # file stays the old one.
+      # Mount directories instead of single files. Editors save by replacing a file, and
+      # a container that mounts only that file keeps seeing the old version.
       - ./coredns:/etc/coredns:ro
       - ./hosts.d:/etc/hosts.d:ro
     deploy:

@@ -1,35 +1,39 @@
-# The directory of the Docker socket instead of the socket itself.
+# Mounts the directory of the Docker socket instead of the socket itself, so that
+# Portolan can reconnect when the socket is recreated.
 #
-# Why: a mount of a single file is a mount of that one file. When dockerd makes
-# its socket anew, the container still has the old one, which refuses connections
-# for ever. What is known stays served, new containers are not seen, and within a
-# minute `portolan status` and the log say that the socket may be stale.
+# A container that mounts only the socket file keeps the old socket after dockerd
+# creates a new one, and the old socket refuses all connections. Portolan then serves
+# the last known names but does not see new containers. Within a minute, `portolan
+# status` and the log report that the socket may be stale.
 #
-# Through a mounted directory the new socket is seen at once, and the server,
-# which watches the directory, connects at once.
+# With the directory mounted, Portolan sees the new socket and connects at once.
 #
-# Whose socket goes stale: not where systemd makes it (docker.socket, the usual
-# thing on Debian, Ubuntu and Fedora) and only docker.service is restarted; yes
-# after `systemctl restart docker.socket`, some package upgrades, and wherever
-# dockerd makes the socket itself (`-H unix://`, Synology, Unraid, rootless).
+# The socket is recreated by `systemctl restart docker.socket`, by some package
+# upgrades, and by every restart of a dockerd that creates the socket itself (`-H
+# unix://`, Synology, Unraid, rootless Docker). It is not recreated if systemd owns it
+# (docker.socket, the default on Debian, Ubuntu and Fedora) and you restart only
+# docker.service.
 #
-# The socket usually lies in /run, and so do the sockets of many other services.
-# Give it a directory of its own rather than mount all of /run: where systemd
-# makes it, with /etc/systemd/system/docker.socket.d/portolan.conf
+# The socket is normally in /run, together with the sockets of many other services. Give
+# it its own directory instead of mounting all of /run. If systemd creates the socket,
+# put this into /etc/systemd/system/docker.socket.d/portolan.conf:
 #
 #   [Socket]
 #   ListenStream=/run/docker-api/docker.sock
 #
-# and `systemctl daemon-reload && systemctl restart docker.socket docker`; where
-# dockerd makes it, with a second "unix:///run/docker-api/docker.sock" in "hosts"
-# of /etc/docker/daemon.json, and a /run/docker-api that exists before dockerd
-# starts and stays.
+# Then run `systemctl daemon-reload && systemctl restart docker.socket docker`.
+#
+# If dockerd creates the socket, add "unix:///run/docker-api/docker.sock" as a second
+# entry to "hosts" in /etc/docker/daemon.json. The directory /run/docker-api must exist
+# before dockerd starts, and must not be removed afterward.
+#
+# Start Portolan with:
 #
 #   HOSTIP=192.168.16.61 DOCKER_GID=$(stat -c %g /run/docker-api/docker.sock) \
 #       docker compose -f socket-directory.yml up -d
 #
-# The image is not published yet: `docker compose -f socket-directory.yml build`
-# makes it from this checkout.
+# The image is not published yet. Build it from this checkout with
+# `docker compose -f socket-directory.yml build`.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
@@ -37,14 +41,14 @@ services:
     container_name: portolan
     restart: unless-stopped
     user: "1000:1000"
-    group_add: ["${DOCKER_GID:?the group of the socket: stat -c %g /run/docker-api/docker.sock}"]
+    group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /run/docker-api/docker.sock}"]
     cap_drop: [ALL]
     cap_add: [NET_BIND_SERVICE]
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      HOSTIP: ${HOSTIP:?the address of this host, such as 192.168.16.61}
-      # Upstream servers, separated by spaces; default: see coredns/Corefile.
+      HOSTIP: ${HOSTIP:?set it to the address of this host, such as 192.168.16.61}
+      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       DOCKER_SOCKET: unix:///run/docker-api/docker.sock
     ports:

@@ -1,22 +1,22 @@
-# The server never sees the Docker socket, which is root on its host. A proxy has
-# it and lets through what the server asks for: GET of /_ping, /version, /events,
-# /containers/json and /containers/{id}/json.
+# Runs Portolan without direct access to the Docker socket, which is equivalent to root
+# access to the host. A proxy holds the socket and passes on the requests that Portolan
+# needs: GET for /_ping, /version, /events, /containers/json and /containers/{id}/json.
 #
 #   HOSTIP=192.168.16.61 docker compose -f socket-proxy.yml up -d
 #
-# A proxy that cuts connections which are idle makes the server subscribe again
-# and list once more: a line in the log, nothing for clients. When dockerd
-# restarts, the socket of the proxy may go stale as described in
-# socket-directory.yml: restart the proxy then.
+# If the proxy closes an idle connection, Portolan logs a line, reconnects and lists the
+# containers again. Clients are not affected. After a restart of dockerd, the socket in
+# the proxy container may be stale, as described in socket-directory.yml. Restart the
+# proxy in that case.
 #
-# The image is not published yet: `docker compose -f socket-proxy.yml build`
-# makes it from this checkout.
+# The image is not published yet. Build it from this checkout with
+# `docker compose -f socket-proxy.yml build`.
 services:
   socket-proxy:
     image: tecnativa/docker-socket-proxy:latest
     restart: unless-stopped
     environment:
-      # EVENTS, PING and VERSION are open unless closed, POST is closed.
+      # The proxy allows EVENTS, PING and VERSION by default. POST is denied.
       CONTAINERS: 1
       POST: 0
     read_only: true
@@ -37,8 +37,8 @@ services:
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      HOSTIP: ${HOSTIP:?the address of this host, such as 192.168.16.61}
-      # Upstream servers, separated by spaces; default: see coredns/Corefile.
+      HOSTIP: ${HOSTIP:?set it to the address of this host, such as 192.168.16.61}
+      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       DOCKER_SOCKET: tcp://socket-proxy:2375
     networks: [default, engine]
@@ -56,6 +56,6 @@ services:
       - ./hosts.d:/etc/hosts.d:ro
 
 networks:
-  # Nothing but these two, and no way out.
+  # This network connects only Portolan and the proxy, and has no external access.
   engine:
     internal: true

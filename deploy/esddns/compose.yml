@@ -1,8 +1,8 @@
-# In the place of esddns: keeps an A record at Gandi on the public address.
-# docs/migrate/esddns.md has the steps.
+# Replaces esddns: keeps an A record at Gandi pointed at the public address of this
+# host. See docs/migrate/esddns.md for the migration steps.
 #
-# The image is not published yet: `docker compose build` makes it from this
-# checkout.
+# The image is not published yet. Build it from this checkout with
+# `docker compose build`.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
@@ -13,10 +13,10 @@ services:
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      TARGET_DOMAIN_FQDN: ${TARGET_DOMAIN_FQDN:?your zone at Gandi}
+      TARGET_DOMAIN_FQDN: ${TARGET_DOMAIN_FQDN:?set it to your zone at Gandi}
       RECORD_NAME_ROOT: ${RECORD_NAME_ROOT:-@}
       RECORD_TTL: ${RECORD_TTL:-300}
-      GANDI_PAT: ${API_KEY:?a personal access token of Gandi}
+      GANDI_PAT: ${API_KEY:?set it to a Gandi personal access token}
     ports:
       - "51339:51339"             # / and /raw
       - "8080:8080"               # /metrics

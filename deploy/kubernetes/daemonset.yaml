@@ -9,7 +9,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: portolan
   updateStrategy:
-    # The new pod answers before the old one stops.
+    # Start the new pod before stopping the old one, so that DNS stays available.
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
@@ -22,7 +22,7 @@ spec:
         prometheus.io/port: "9153"
     spec:
       automountServiceAccountToken: false
-      # Not the cluster's own DNS: a name server should not need one to start.
+      # Use the node's resolvers, so that Portolan can start without the cluster's DNS.
       dnsPolicy: Default
       terminationGracePeriodSeconds: 20
       tolerations:
@@ -35,8 +35,8 @@ spec:
           type: RuntimeDefault
       containers:
         - name: portolan
-          # Not published yet: build it from this checkout, push it to a registry
-          # of your own, and name that one in kustomization.yaml (`images:`).
+          # The image is not published yet. Build it from this checkout, push it to your
+          # own registry, and set it under `images:` in kustomization.yaml.
           image: ghcr.io/portolan-dns/portolan:latest
           ports:
             - {name: dns, containerPort: 1053, protocol: UDP}

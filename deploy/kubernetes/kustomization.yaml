@@ -1,8 +1,8 @@
-# A forwarder with hosts files on each node:
+# Runs a DNS forwarder with hosts files on each node:
 #
 #   kubectl apply -k deploy/kubernetes
 #
-# README.md lists the other deployments.
+# docs/install/kubernetes.md describes the other deployments.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: portolan
@@ -16,5 +16,5 @@ configMapGenerator:
   - name: portolan-hosts
     files: [hosts]
 generatorOptions:
-  # The server follows its files: a change needs no new pods.
+  # Portolan reloads changed files, so a ConfigMap change needs no new pods.
   disableNameSuffixHash: true

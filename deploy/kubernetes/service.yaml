@@ -5,9 +5,9 @@ metadata:
   labels:
     app.kubernetes.io/name: portolan
 spec:
-  # LoadBalancer, for clients outside of the cluster.
+  # Change the type to LoadBalancer to serve clients outside the cluster.
   type: ClusterIP
-  # Pods ask the server of their own node.
+  # Send each query to the Portolan pod on the same node.
   internalTrafficPolicy: Local
   selector:
     app.kubernetes.io/name: portolan

@@ -1,8 +1,9 @@
-# Two web servers behind one name, and a fallback. Loopback addresses stand for
-# three hosts. docs/reference/directives/pool.md, "Try it", says what to do with them.
+# Runs two web servers behind one DNS name, and a fallback server. Three loopback
+# addresses simulate three hosts. For a walkthrough, see "Try it" in
+# docs/reference/directives/pool.md.
 #
-# The image is not published yet: `docker compose build` makes it from this
-# checkout.
+# The image is not published yet. Build it from this checkout with
+# `docker compose build`.
 x-web: &web
   image: ${WEB_IMAGE:-busybox}
   command: [/bin/busybox, httpd, -f, -h, /etc]

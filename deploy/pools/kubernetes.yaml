@@ -5,7 +5,7 @@
     - {name: WEB_TWO, value: 192.0.2.11}
     - {name: WEB_FALLBACK, value: 192.0.2.12}
     - {name: WEB_PORT, value: "80"}
-# Pools answer from the first query on.
+# Use /health for readiness, because pools can answer as soon as the server starts.
 - op: replace
   path: /spec/template/spec/containers/0/readinessProbe/httpGet
   value: {path: /health, port: 8080}

@@ -1,5 +1,5 @@
-# The pool of this directory on Kubernetes. Put the addresses of your web
-# servers into kubernetes.yaml, and the path of their health page into the Corefile:
+# Deploys the example pool on Kubernetes. Put the addresses of your web servers into
+# kubernetes.yaml and their health check path into the Corefile, then run:
 #
 #   kubectl apply -k deploy/pools
 apiVersion: kustomize.config.k8s.io/v1beta1

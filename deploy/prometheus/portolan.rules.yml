@@ -1,5 +1,6 @@
-# Alerts. `severity: page` is for what clients notice or soon will, `ticket` for
-# what somebody should look at by day. docs/operate/runbook.md has the remedies.
+# Alerts with `severity: page` affect clients now or soon. Alerts with `severity:
+# ticket` can wait for working hours. docs/operate/runbook.md explains how to fix each
+# one.
 groups:
   - name: portolan
     rules:
@@ -8,7 +9,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} gives no metrics"
+          summary: "Prometheus cannot scrape {{ $labels.instance }}"
 
       # These two cover everything that `portolan status` reports. The alerts after them overlap
       # with them in part, and have thresholds that can be tuned.
@@ -17,26 +18,26 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has the problem {{ $labels.code }}: portolan status shows the remedy"
+          summary: "{{ $labels.instance }} reports the problem {{ $labels.code }}: run portolan status to see how to fix it"
 
       - alert: PortolanProblem
         expr: portolan_problems{job="portolan", severity=~"warning|notice"} > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has the problem {{ $labels.code }}: portolan status shows the remedy"
+          summary: "{{ $labels.instance }} reports the problem {{ $labels.code }}: run portolan status to see how to fix it"
 
       - alert: PortolanRestarts
         expr: changes(process_start_time_seconds{job="portolan"}[15m]) > 2
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} was started {{ $value }} times within 15 minutes"
+          summary: "{{ $labels.instance }} restarted {{ $value }} times within 15 minutes"
 
       - alert: PortolanPanic
         expr: increase(coredns_panics_total{job="portolan"}[15m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "a defect was met on {{ $labels.instance }}: the log has the stack"
+          summary: "{{ $labels.instance }} recovered from a panic: see the stack trace in its log"
 
       - alert: PortolanFailures
         expr: |
@@ -45,7 +46,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the answers of {{ $labels.instance }} are SERVFAIL"
+          summary: "{{ $value | humanizePercentage }} of the responses from {{ $labels.instance }} are SERVFAIL"
 
       - alert: PortolanSlow
         expr: |
@@ -54,13 +55,13 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "one answer in a hundred of {{ $labels.instance }} takes more than a second"
+          summary: "the p99 latency of {{ $labels.instance }} is above 1 second"
 
       - alert: PortolanOverloaded
         expr: increase(portolan_pending_rejected_total{job="portolan"}[5m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} turns queries away: too many wait for upstreams"
+          summary: "{{ $labels.instance }} is rejecting queries because too many are waiting for upstreams"
 
       - alert: PortolanUnresponsive
         expr: increase(coredns_health_request_failures_total{job="portolan"}[5m]) > 0
@@ -79,13 +80,13 @@ groups:
         expr: increase(coredns_reload_failed_total{job="portolan"}[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} keeps its old configuration: the new one has mistakes"
+          summary: "{{ $labels.instance }} failed to reload and is still using its previous configuration"
 
       - alert: PortolanCertificateExpired
         expr: portolan_tls_certificate_expiry_seconds{job="portolan"} == 0
         labels: {severity: ticket}
         annotations:
-          summary: "the certificate of {{ $labels.name }} at {{ $labels.instance }} has expired"
+          summary: "the TLS certificate for {{ $labels.name }} on {{ $labels.instance }} has expired"
 
       # Signatures that are renewed in time have more than 7 days left.
       - alert: PortolanSignaturesExpiring
@@ -93,13 +94,13 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not renew the signatures that secondaries have of {{ $labels.zone }}"
+          summary: "DNSSEC signatures that {{ $labels.instance }} sent to secondaries expire within 7 days in zone {{ $labels.zone }}"
 
       - alert: PortolanLogLinesDropped
         expr: increase(portolan_log_lines_dropped_total{job="portolan"}[15m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "nobody reads the log of {{ $labels.instance }} in time"
+          summary: "{{ $labels.instance }} is dropping log lines because its log output is read too slowly"
 
   - name: portolan-sources
     rules:
@@ -108,7 +109,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not see {{ $labels.endpoint }}: new containers have no names"
+          summary: "{{ $labels.instance }} cannot connect to Docker at {{ $labels.endpoint }}: new containers get no DNS names"
 
       - alert: PortolanDockerStale
         expr: |
@@ -122,14 +123,14 @@ groups:
         expr: increase(portolan_docker_invalid_names_total{job="portolan"}[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "labels of a container on {{ $labels.instance }} cannot be used: the log says which"
+          summary: "a container on {{ $labels.instance }} has invalid DNS labels: see the log for details"
 
       - alert: PortolanBadHostsLines
         expr: portolan_hosts_bad_lines{job="portolan"} > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} lines of {{ $labels.hostsfile }} on {{ $labels.instance }} are left out"
+          summary: "{{ $value }} invalid lines in {{ $labels.hostsfile }} on {{ $labels.instance }} are ignored"
 
       - alert: PortolanBadTraefikFile
         expr: |
@@ -138,17 +139,18 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Traefik's files on {{ $labels.instance }} are read in part only"
+          summary: "{{ $labels.instance }} cannot parse some Traefik files or routers"
 
   - name: portolan-kubernetes
     rules:
-      # No watch at all. The next alert is for single kinds.
+      # This alert fires when no watch is connected. The next one covers individual
+      # kinds.
       - alert: PortolanKubernetesAway
         expr: max by (instance, cluster) (portolan_kubernetes_connected{job="portolan"}) == 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} cannot watch the Kubernetes API ({{ $labels.cluster }}): new objects have no names"
+          summary: "{{ $labels.instance }} cannot watch the Kubernetes API ({{ $labels.cluster }}): new objects get no DNS names"
 
       - alert: PortolanKubernetesKindFails
         expr: |
@@ -157,14 +159,14 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} cannot read the kind {{ $labels.kind }}: {{ $labels.code }}"
+          summary: "{{ $labels.instance }} cannot read Kubernetes objects of kind {{ $labels.kind }}: error {{ $labels.code }}"
 
       - alert: PortolanKubernetesBadObjects
         expr: portolan_kubernetes_left_out{job="portolan", reason=~"bad_name|bad_target"} > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} leaves out objects of the kind {{ $labels.kind }}: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} ignores invalid Kubernetes objects of kind {{ $labels.kind }}: {{ $labels.reason }}"
 
   - name: portolan-upstreams
     rules:
@@ -179,13 +181,13 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.to }} does not answer the probes of {{ $labels.instance }}"
+          summary: "upstream {{ $labels.to }} is failing the health checks of {{ $labels.instance }}"
 
       - alert: PortolanLoop
         expr: increase(portolan_forward_loops_total{job="portolan"}[15m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.to }} asks {{ $labels.instance }} what it is asked"
+          summary: "forwarding loop: upstream {{ $labels.to }} sends queries back to {{ $labels.instance }}"
 
   - name: portolan-publishers
     rules:
@@ -194,7 +196,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.publisher }} on {{ $labels.instance }} cannot update a zone"
+          summary: "publisher {{ $labels.publisher }} on {{ $labels.instance }} cannot update a zone"
 
       - alert: PortolanPublishStale
         expr: |
@@ -203,21 +205,21 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "the zones of {{ $labels.publisher }} are not kept up to date"
+          summary: "publisher {{ $labels.publisher }} has not synced its zones for more than 5 minutes"
 
       - alert: PortolanPublishHeld
         expr: portolan_publish_records{job="portolan", state="held"} > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.publisher }} on {{ $labels.instance }} waits for deletions to be confirmed"
+          summary: "publisher {{ $labels.publisher }} on {{ $labels.instance }} is waiting for deletions to be confirmed"
 
       - alert: PortolanPublishContested
         expr: portolan_publish_records{job="portolan", state="contested"} > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.publisher }} on {{ $labels.instance }} shares its owner with somebody else"
+          summary: "publisher {{ $labels.publisher }} on {{ $labels.instance }} uses the same owner ID as another publisher"
 
   - name: portolan-cluster
     rules:
@@ -226,7 +228,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} misses members ({{ $value }}): names of their hosts are gone"
+          summary: "{{ $labels.instance }} has lost contact with cluster members ({{ $value }}): their names may not resolve"
 
       - alert: PortolanAlone
         expr: |
@@ -235,7 +237,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} is a cluster of one"
+          summary: "{{ $labels.instance }} is not connected to any other cluster member"
 
       - alert: PortolanDisagreement
         expr: |
@@ -244,7 +246,7 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "not all members know the latest records of {{ $labels.member }}"
+          summary: "some cluster members do not have the latest records of {{ $labels.member }}"
 
       - alert: PortolanRecordsRefused
         expr: |
@@ -252,10 +254,10 @@ groups:
             or portolan_cluster_unshared_records{job="portolan"} > 0
         labels: {severity: ticket}
         annotations:
-          summary: "records are not shared with {{ $labels.instance }}, or by it: the log says why"
+          summary: "{{ $labels.instance }} rejects records from other members or cannot share its own: see the log for the cause"
 
       - alert: PortolanNameClash
         expr: increase(portolan_cluster_name_clashes_total{job="portolan"}[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "two members have one name: set node_name on each host"
+          summary: "two cluster members have the same name: set a unique node_name on each host"

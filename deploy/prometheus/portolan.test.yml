@@ -2,7 +2,7 @@
 rule_files: [portolan.rules.yml]
 evaluation_interval: 1m
 tests:
-  # A host that is well: none of the alerts.
+  # A healthy host triggers no alert.
   - interval: 1m
     input_series:
       - {series: 'up{job="portolan", instance="a"}', values: "1x30"}
@@ -28,7 +28,7 @@ tests:
       - {eval_time: 30m, alertname: PortolanDisagreement}
       - {eval_time: 30m, alertname: PortolanReloadFailed}
 
-  # Problems alert by their severity, once they have lasted.
+  # A lasting problem triggers the alert for its severity.
   - interval: 1m
     input_series:
       - {series: 'portolan_problems{job="portolan", instance="a", code="no_upstream", severity="critical"}', values: "1x30"}
@@ -41,14 +41,14 @@ tests:
         alertname: PortolanCriticalProblem
         exp_alerts:
           - exp_labels: {job: portolan, instance: a, code: no_upstream, severity: page}
-            exp_annotations: {summary: "a has the problem no_upstream: portolan status shows the remedy"}
+            exp_annotations: {summary: "a reports the problem no_upstream: run portolan status to see how to fix it"}
       - eval_time: 30m
         alertname: PortolanProblem
         exp_alerts:
           - exp_labels: {job: portolan, instance: a, code: bad_labels, severity: ticket}
-            exp_annotations: {summary: "a has the problem bad_labels: portolan status shows the remedy"}
+            exp_annotations: {summary: "a reports the problem bad_labels: run portolan status to see how to fix it"}
 
-  # A host that is not.
+  # An unhealthy host triggers several alerts.
   - interval: 1m
     input_series:
       - {series: 'portolan_docker_connected{job="portolan", instance="a", endpoint="unix:///s"}', values: "1x5 0x25"}
@@ -70,7 +70,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: portolan, instance: a, endpoint: "unix:///s"}
             exp_annotations:
-              summary: "a does not see unix:///s: new containers have no names"
+              summary: "a cannot connect to Docker at unix:///s: new containers get no DNS names"
       - eval_time: 20m
         alertname: PortolanDockerStale
         exp_alerts:
@@ -80,34 +80,34 @@ tests:
         alertname: PortolanFailures
         exp_alerts:
           - exp_labels: {severity: page, instance: a}
-            exp_annotations: {summary: "10% of the answers of a are SERVFAIL"}
+            exp_annotations: {summary: "10% of the responses from a are SERVFAIL"}
       - eval_time: 20m
         alertname: PortolanMemberFailed
         exp_alerts:
           - exp_labels: {severity: page, instance: a}
-            exp_annotations: {summary: "a misses members (1): names of their hosts are gone"}
+            exp_annotations: {summary: "a has lost contact with cluster members (1): their names may not resolve"}
       - eval_time: 20m
         alertname: PortolanAlone
         exp_alerts:
           - exp_labels: {severity: page, job: portolan, instance: a, state: self}
-            exp_annotations: {summary: "a is a cluster of one"}
+            exp_annotations: {summary: "a is not connected to any other cluster member"}
       - eval_time: 20m
         alertname: PortolanDisagreement
         exp_alerts:
           - exp_labels: {severity: ticket, member: x}
-            exp_annotations: {summary: "not all members know the latest records of x"}
+            exp_annotations: {summary: "some cluster members do not have the latest records of x"}
       - eval_time: 28m
         alertname: PortolanReloadFailed
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a}
-            exp_annotations: {summary: "a keeps its old configuration: the new one has mistakes"}
+            exp_annotations: {summary: "a failed to reload and is still using its previous configuration"}
       - eval_time: 28m
         alertname: PortolanNoUpstream
         exp_alerts:
           - exp_labels: {severity: page, job: portolan, instance: a}
             exp_annotations: {summary: "all upstreams of a were down: forwarded queries fail"}
 
-  # Member a has not succeeded since the start; b stands by; c is well.
+  # Member a has never published successfully, b is on standby, and c is healthy.
   - interval: 1m
     input_series:
       - series: 'portolan_publish_active{job="portolan", instance="a", publisher="p"}'
@@ -133,17 +133,17 @@ tests:
         alertname: PortolanPublishStale
         exp_alerts:
           - exp_labels: {severity: page, job: portolan, instance: a, publisher: p}
-            exp_annotations: {summary: "the zones of p are not kept up to date"}
+            exp_annotations: {summary: "publisher p has not synced its zones for more than 5 minutes"}
       - eval_time: 12m
         alertname: PortolanPublishFails
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p}
-            exp_annotations: {summary: "p on a cannot update a zone"}
+            exp_annotations: {summary: "publisher p on a cannot update a zone"}
       - eval_time: 11m
         alertname: PortolanPublishHeld
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a, publisher: p, state: held}
-            exp_annotations: {summary: "p on a waits for deletions to be confirmed"}
+            exp_annotations: {summary: "publisher p on a is waiting for deletions to be confirmed"}
 
   - name: signatures with less than a week left are overdue
     interval: 1m
@@ -158,7 +158,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: a, zone: example.org.}
             exp_annotations:
-              summary: a does not renew the signatures that secondaries have of example.org.
+              summary: DNSSEC signatures that a sent to secondaries expire within 7 days in zone example.org.
 
   - name: a has lost the Kubernetes API, b lacks a right, c only lacks the Gateway API
     interval: 1m
@@ -188,14 +188,14 @@ tests:
         alertname: PortolanKubernetesAway
         exp_alerts:
           - exp_labels: {severity: page, instance: a, cluster: k}
-            exp_annotations: {summary: "a cannot watch the Kubernetes API (k): new objects have no names"}
+            exp_annotations: {summary: "a cannot watch the Kubernetes API (k): new objects get no DNS names"}
       - eval_time: 25m
         alertname: PortolanKubernetesKindFails
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: b, cluster: k, kind: Gateway, code: "403"}
-            exp_annotations: {summary: "b cannot read the kind Gateway: 403"}
+            exp_annotations: {summary: "b cannot read Kubernetes objects of kind Gateway: error 403"}
       - eval_time: 25m
         alertname: PortolanKubernetesBadObjects
         exp_alerts:
           - exp_labels: {severity: ticket, job: portolan, instance: b, cluster: k, kind: Service, reason: bad_name}
-            exp_annotations: {summary: "b leaves out objects of the kind Service: bad_name"}
+            exp_annotations: {summary: "b ignores invalid Kubernetes objects of kind Service: bad_name"}

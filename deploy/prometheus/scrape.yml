@@ -1,5 +1,6 @@
-# A part of prometheus.yml. `/metrics` is on port 9153 of each host (`prometheus`
-# in the Corefile); the alerts and the dashboard go by the job's name.
+# Merge these settings into prometheus.yml. Each host serves `/metrics` on port 9153, as
+# set by `prometheus` in the Corefile. The alerts and the dashboard select metrics by
+# the job name.
 scrape_configs:
   - job_name: portolan
     scrape_interval: 15s

@@ -1,4 +1,4 @@
-# An app for CasaOS: App Store, Custom Install, Import.
+# To install this app in CasaOS, choose App Store, Custom Install, Import.
 name: portolan
 services:
   portolan:
@@ -27,23 +27,23 @@ services:
             en_us: Each container is named CONTAINER.DOMAIN.
         - container: DNS_PORT
           description:
-            en_us: The port for queries, over UDP and TCP.
+            en_us: The UDP and TCP port on which Portolan answers DNS queries.
         - container: UPSTREAMS
           description:
-            en_us: The servers for all other names, separated by spaces.
+            en_us: The upstream DNS servers for names that are not local, separated by spaces.
         - container: HOSTIP
           description:
-            en_us: The address that names point to. Leave it empty to have it detected.
+            en_us: The IP address that container names point to. Leave it empty to detect it.
         - container: COREDNS_VERSION_PORT
           description:
-            en_us: Serves /version beside the console, which keeps port 8081 free.
+            en_us: The port for /version. Using the console port keeps port 8081 free.
       volumes:
         - container: /etc/hosts.d
           description:
             en_us: Every file in this directory is read as a hosts file.
         - container: /var/run/docker.sock
           description:
-            en_us: Portolan reads the list of containers here.
+            en_us: Portolan reads the list of containers from this socket.
 x-casaos:
   main: portolan
   architectures: [amd64, arm64]
@@ -58,6 +58,6 @@ x-casaos:
     en_us: A DNS server that gives every container a name, such as jellyfin.home.arpa, and forwards all other queries.
   tips:
     before_install:
-      en_us: Let your router or Pi-hole forward the domain to the DNS port of this host.
+      en_us: Configure your router or Pi-hole to forward the domain to the DNS port of this host.
   index: /
   port_map: "5454"

@@ -1,4 +1,5 @@
-# A custom app for TrueNAS 24.10 and later: Apps, Discover Apps, Install via YAML.
+# To install this custom app in TrueNAS 24.10 or later, choose Apps, Discover Apps,
+# Install via YAML.
 services:
   portolan:
     image: ghcr.io/portolan-dns/portolan:latest
@@ -13,18 +14,19 @@ services:
     environment:
       # Each container is named CONTAINER.DOMAIN.
       DOMAIN: "home.arpa"
-      # The port for queries, over UDP and TCP.
+      # The UDP and TCP port on which Portolan answers DNS queries.
       DNS_PORT: "54"
-      # The servers for all other names, separated by spaces.
+      # The upstream DNS servers for names that are not local, separated by spaces.
       UPSTREAMS: "8.8.8.8 1.1.1.1"
-      # The address that names point to. Leave it empty to have it detected.
+      # The IP address that container names point to. Leave it empty to detect it.
       HOSTIP: ""
-      # Serves /version beside the console, which keeps port 8081 free.
+      # The port for /version. Using the console port keeps port 8081 free.
       COREDNS_VERSION_PORT: "5454"
     volumes:
-      # A dataset of yours, for hosts files. User 1000 has to be able to read it.
+      # Change the source to a dataset for your hosts files. User 1000 needs read
+      # access.
       - {type: bind, source: /mnt/tank/portolan, target: /etc/hosts.d, read_only: true}
       - {type: bind, source: /var/run/docker.sock, target: /var/run/docker.sock, read_only: true}
 x-portals:
   - {name: Console, scheme: http, host: 0.0.0.0, port: 5454, path: /}
-x-notes: Let your router or Pi-hole forward the domain to the DNS port of this host.
+x-notes: Configure your router or Pi-hole to forward the domain to the DNS port of this host.

@@ -8,7 +8,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: portolan-gateway
   strategy:
-    # The new pod answers before the old one stops.
+    # Start the new pod before stopping the old one, so that DNS stays available.
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
@@ -45,7 +45,8 @@ spec:
           livenessProbe:
             httpGet: {path: /health, port: 8080}
             periodSeconds: 10
-          # Waits for the first lists, so that a rollout denies no name.
+          # The pod becomes ready after it has listed the Kubernetes objects, so that
+          # existing names do not get errors during a rollout.
           readinessProbe:
             httpGet: {path: /ready, port: 8181}
             periodSeconds: 5

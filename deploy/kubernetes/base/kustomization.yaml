@@ -1,5 +1,5 @@
-# Answers the names of Ingresses, Services and routes for clients outside the
-# cluster. Put your zone into the Corefile, then:
+# Answers the names of Ingresses, Services and routes for clients outside the cluster.
+# Put your zone into the Corefile, then run:
 #
 #   kubectl apply -k deploy/kubernetes/base
 apiVersion: kustomize.config.k8s.io/v1beta1
@@ -19,5 +19,5 @@ configMapGenerator:
   - name: portolan-gateway
     files: [Corefile]
 generatorOptions:
-  # The server follows its Corefile: a change needs no new pods.
+  # Portolan reloads changed files, so a ConfigMap change needs no new pods.
   disableNameSuffixHash: true

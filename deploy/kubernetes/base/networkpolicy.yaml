@@ -19,12 +19,12 @@ spec:
         - {port: 9153, protocol: TCP}
   egress:
     - ports:
-        # Upstreams, and RFC 2136.
+        # Allow queries to upstream DNS servers, and dynamic updates (RFC 2136).
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
         - {port: 853, protocol: TCP}
-        # Providers, and the API server at the port that it has after NAT.
+        # Allow DNS provider APIs, and the Kubernetes API server at its port after NAT.
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
-        # STUN, for the public address.
+        # Allow STUN, which detects the public address.
         - {port: 3478, protocol: UDP}

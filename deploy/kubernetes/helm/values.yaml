@@ -1,5 +1,5 @@
-# Values for the chart of k8s_gateway, version 3.7. An existing release needs
-# only `image`: see docs/migrate/k8s_gateway.md.
+# These values run Portolan with version 3.7 of the k8s_gateway Helm chart. For an
+# existing release, you need to change only `image`. See docs/migrate/k8s_gateway.md.
 image:
   registry: ghcr.io
   repository: portolan-dns/portolan
@@ -9,14 +9,14 @@ domain: example.org
 watchedResources: [Ingress, Service, HTTPRoute]
 
 service:
-  # Off in the chart. Clients need TCP for large answers.
+  # The chart disables TCP by default, but clients need it for large answers.
   useTcp: true
 
 resources:
   requests: {cpu: 50m, memory: 32Mi}
   limits: {memory: 128Mi}
 
-# The "restricted" Pod Security Standard.
+# These settings meet the "restricted" Pod Security Standard.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -1,5 +1,5 @@
 FROM ghcr.io/portolan-dns/portolan:latest
 COPY Corefile hosts /defaults/
 WORKDIR /config
-# The first start puts both files where the user can edit them; -n keeps the edits.
+# The first start copies both files to /config for editing. `cp -n` keeps later edits.
 ENTRYPOINT ["/bin/sh", "-c", "busybox cp -n /defaults/* . && exec portolan -log-format text"]

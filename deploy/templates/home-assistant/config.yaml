@@ -1,13 +1,14 @@
 name: Portolan
 slug: portolan
 version: "1"
-description: A DNS server for the names of your network, with a cache for all others
+description: A DNS server that answers local names, and forwards and caches all other queries
 url: https://github.com/portolan-dns/portolan
 arch: [aarch64, amd64]
 startup: system
 init: false
 webui: http://[HOST]:[PORT:5454]/
-# With published ports, other add-ons might get no answers over UDP.
+# Use the host network, because other add-ons might get no UDP responses through
+# published ports.
 host_network: true
 map:
   - {type: addon_config, read_only: false, path: /config}

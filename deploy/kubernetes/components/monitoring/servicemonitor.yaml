@@ -1,4 +1,4 @@
-# A Service of its own keeps the metrics off the load balancer.
+# A separate Service keeps the metrics port off the load balancer.
 apiVersion: v1
 kind: Service
 metadata:

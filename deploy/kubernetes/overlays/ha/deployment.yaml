@@ -10,7 +10,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          # Nodes that take no pods, and pods that a rollout replaces, do not count.
+          # When spreading pods, ignore tainted nodes and pods that a rollout is
+          # replacing.
           nodeTaintsPolicy: Honor
           matchLabelKeys: [pod-template-hash]
           labelSelector:

@@ -1,4 +1,4 @@
-# The base with two replicas on different nodes:
+# Runs the base deployment with two replicas on different nodes:
 #
 #   kubectl apply -k deploy/kubernetes/overlays/ha
 apiVersion: kustomize.config.k8s.io/v1beta1

@@ -3,11 +3,11 @@ kind: Deployment
 metadata:
   name: portolan-gateway
 spec:
-  # Another label, so that the Service of the base sends no queries here.
+  # These pods use a different label, so that the base Service sends them no queries.
   selector:
     matchLabels:
       app.kubernetes.io/name: portolan-gateway-publish
-  # One writer at a time. Records stay at the provider while it restarts.
+  # Run only one publisher at a time. Published records remain during a restart.
   strategy:
     type: Recreate
     rollingUpdate: null
@@ -21,7 +21,8 @@ spec:
           env:
             # The token or key of the publisher that the Corefile names "public".
             - {name: PORTOLAN_PUBLIC_SECRET, value: "file:/etc/provider/token"}
-          # The whole directory: a file that is mounted by subPath is never updated.
+          # Mount the whole directory, because a file mounted with subPath is never
+          # updated.
           volumeMounts:
             - {name: provider, mountPath: /etc/provider, readOnly: true}
       volumes:

@@ -1,5 +1,6 @@
-# Publishes the cluster's names at a provider, and answers no clients. It can
-# run beside the base. Put your zone and owner into the Corefile, then:
+# Publishes the cluster's names to a DNS provider, without answering queries from
+# clients. It can run alongside the base deployment. Put your zone and owner into the
+# Corefile, then run:
 #
 #   kubectl apply -k deploy/kubernetes/overlays/publish
 #   kubectl -n portolan create secret generic portolan-provider --from-file=token

@@ -1,5 +1,6 @@
-# overlays/publish for a cluster behind NAT: names with private addresses are
-# published with the public address, and follow it. Edit the Corefile, then:
+# Extends overlays/publish for a cluster behind NAT. Names with private addresses are
+# published with the public address, and are updated when that address changes. Edit the
+# Corefile, then run:
 #
 #   kubectl apply -k deploy/kubernetes/overlays/wan
 #   kubectl -n portolan create secret generic portolan-provider --from-file=token
