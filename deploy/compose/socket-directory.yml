@@ -3,15 +3,15 @@
 #
 # A container that mounts only the socket file keeps the old socket after dockerd
 # creates a new one, and the old socket refuses all connections. Portolan then serves
-# the last known names but does not see new containers. Within a minute, `portolan
-# status` and the log report that the socket may be stale.
+# the last known names but does not see new containers. Within a minute,
+# `portolan status` and the log report that the socket may be stale.
 #
 # With the directory mounted, Portolan sees the new socket and connects at once.
 #
 # The socket is recreated by `systemctl restart docker.socket`, by some package
-# upgrades, and by every restart of a dockerd that creates the socket itself (`-H
-# unix://`, Synology, Unraid, rootless Docker). It is not recreated if systemd owns it
-# (docker.socket, the default on Debian, Ubuntu and Fedora) and you restart only
+# upgrades, and by every restart of a dockerd that creates the socket itself
+# (`-H unix://`, Synology, Unraid, rootless Docker). It is not recreated if systemd owns
+# it (docker.socket, the default on Debian, Ubuntu and Fedora) and you restart only
 # docker.service.
 #
 # The socket is normally in /run, together with the sockets of many other services. Give
