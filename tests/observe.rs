@@ -5,6 +5,7 @@ mod error_log;
 pub(crate) mod explain;
 mod exposition;
 mod families;
+mod first_start;
 pub(crate) mod http;
 mod labels;
 mod odd_input;

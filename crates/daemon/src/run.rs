@@ -2,6 +2,7 @@
 
 mod digests;
 mod inspect;
+mod listeners;
 mod problems;
 mod reload;
 
@@ -24,6 +25,7 @@ use tokio::runtime::Runtime;
 use tokio::time::MissedTickBehavior;
 
 use self::digests::{Digests, ReloadCounters};
+use self::listeners::ListenerLog;
 use crate::addresses;
 use crate::bindings::Bindings;
 use crate::cli::Options;
@@ -78,6 +80,7 @@ struct Supervisor {
     bindings: Bindings,
     /// The admin endpoints.
     admin: Admin,
+    listener_log: ListenerLog,
     /// What `/ready` looks at.
     readiness: Readiness,
     /// The log.
@@ -202,6 +205,7 @@ impl Supervisor {
             writers: None,
             bindings: Bindings::new(),
             admin,
+            listener_log: ListenerLog::default(),
             readiness,
             log,
             counters,
@@ -300,6 +304,7 @@ impl Supervisor {
         self.reload = config.reload.as_ref().map(|reload| reload.value);
         self.bindings.follow(config);
         self.parts.sources.network.set_bound(config);
+        self.listener_log.update(&self.parts.server, &self.admin);
         Ok(zones
             .into_iter()
             .map(|(zone, listener)| {
@@ -386,6 +391,7 @@ impl Supervisor {
                         for address in self.admin.retry() {
                             self.problems.clear(problems::ADMIN_PORT_UNAVAILABLE, &address);
                         }
+                        self.listener_log.update(&self.parts.server, &self.admin);
                         continue;
                     }
                     config = self.bindings.wait_for_new_address(&self.parts.server) => {

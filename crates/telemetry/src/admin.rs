@@ -183,8 +183,8 @@ struct Fresh {
 struct Listening {
     /// The address it got.
     local: SocketAddr,
-    /// Whether `/health` is found there.
-    has_health: bool,
+    /// The endpoints at this address.
+    serves: BTreeSet<Serves>,
     /// The same socket, for its options.
     socket: Arc<Socket>,
     /// Replaces what is served.
@@ -307,13 +307,21 @@ impl Admin {
             } else if let Some(listening) = self.listening.get_mut(&listen) {
                 let router = routes::router(&wanted.serves, &self.services);
                 drop(listening.router.send_replace(router));
-                listening.has_health = wanted.serves.contains(&Serves::Health);
+                listening.serves = wanted.serves;
             } else {
                 self.waiting.insert(listen, wanted);
             }
         }
         self.publish_state();
         drop(sharing);
+    }
+
+    /// Returns the addresses at which an endpoint is open. An address that waits for its port
+    /// is not among them.
+    pub fn addresses(&self, endpoint: Serves) -> Vec<SocketAddr> {
+        let listeners = self.listening.values();
+        let serving = listeners.filter(|listener| listener.serves.contains(&endpoint));
+        serving.map(|listener| listener.local).collect()
     }
 
     /// Whether something waits for its port.
@@ -349,16 +357,13 @@ impl Admin {
             info!(target: "plugin", "version endpoint listening on {typed}");
         }
         let router = routes::router(&serves, &self.services);
-        let listening = self.serve(serves.contains(&Serves::Health), fresh, router);
+        let listening = self.serve(serves, fresh, router);
         self.listening.insert(listen, listening);
     }
 
     /// Tells the self-poll and the metrics what is served, and what waits.
     fn publish_state(&self) {
-        let listening = self.listening.values();
-        let polled = listening.filter(|listening| listening.has_health);
-        self.polled
-            .send_replace(polled.map(|listening| listening.local).collect());
+        self.polled.send_replace(self.addresses(Serves::Health));
         let waiting = i64::try_from(self.waiting.len()).unwrap_or(i64::MAX);
         self.waiting_count.set(waiting);
     }
@@ -435,7 +440,7 @@ impl Admin {
     }
 
     /// Starts serving a listener.
-    fn serve(&self, has_health: bool, fresh: Fresh, router: Router) -> Listening {
+    fn serve(&self, serves: BTreeSet<Serves>, fresh: Fresh, router: Router) -> Listening {
         let Fresh {
             listener,
             socket,
@@ -447,7 +452,7 @@ impl Admin {
             .spawn(Listener::new(Source::Port(listener), routes, stop.clone()).run());
         Listening {
             local,
-            has_health,
+            serves,
             socket,
             router,
             stop,

@@ -1,0 +1,50 @@
+//! The log lines that say where DNS and the console are listening.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use portolan_server::{ListenAddr, Scheme, Server};
+use portolan_telemetry::admin::{Admin, Serves};
+
+/// The listeners that have been logged, so that a reload logs only those that it opens.
+#[derive(Debug, Default)]
+pub(super) struct ListenerLog {
+    dns: BTreeSet<ListenAddr>,
+    console: BTreeSet<SocketAddr>,
+}
+
+// === impl ListenerLog ===
+
+impl ListenerLog {
+    /// Logs each listener that has been opened since the last call.
+    pub(super) fn update(&mut self, server: &Server, admin: &Admin) {
+        let dns: BTreeSet<_> = server.listeners().into_iter().collect();
+        for listener in dns.difference(&self.dns) {
+            let protocol = match listener.scheme {
+                Scheme::Dns => "UDP and TCP",
+                Scheme::Https => "HTTPS",
+                Scheme::Tls => "TLS",
+                Scheme::Quic => "QUIC",
+            };
+            let port = listener.port;
+            match listener.ip.filter(|ip| !ip.is_unspecified()) {
+                Some(_) => tracing::info!("DNS is listening on {listener} ({protocol})"),
+                None => {
+                    tracing::info!("DNS is listening on port {port} of all addresses ({protocol})");
+                }
+            }
+        }
+        let console: BTreeSet<_> = admin.addresses(Serves::Console).into_iter().collect();
+        for address in console.difference(&self.console) {
+            let port = address.port();
+            if address.ip().is_unspecified() {
+                tracing::info!(
+                    "console is listening on port {port} of all addresses (http://localhost:{port}/)"
+                );
+            } else {
+                tracing::info!("console is listening on {address} (http://{address}/)");
+            }
+        }
+        *self = Self { dns, console };
+    }
+}
