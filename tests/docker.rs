@@ -40,4 +40,5 @@ mod services;
 mod start;
 mod swarm;
 mod traefik;
+mod tutorial;
 mod upstream;
