@@ -52,6 +52,19 @@ fn a_valid_file_shows_the_order_of_its_stages() -> anyhow::Result<()> {
 }
 
 #[test]
+fn directives_that_are_not_stages_are_listed_too() -> anyhow::Result<()> {
+    let corefile = ".:5311 {\n    rrl\n    whoami\n}\n";
+    let ended = run(&["check", "good"], &[("good", corefile)])?;
+    ended.ensure_code(0)?;
+    let words: Vec<&str> = ended.stdout.split_whitespace().collect();
+    ensure!(
+        words.ends_with(&["Other", "directives:", "rrl", "good:2:5"]),
+        "{ended:?}"
+    );
+    Ok(())
+}
+
+#[test]
 fn stages_that_no_query_reaches_are_warned_about() -> anyhow::Result<()> {
     let corefile = ".:5311 {
     docker-cluster {

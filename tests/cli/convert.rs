@@ -49,7 +49,7 @@ to = [\"192.0.2.53\"]
 tls-servername = \"{$SECRET}\"
 ";
     ensure!(toml.stdout == expected, "{}", toml.stdout);
-    ensure!(toml.stderr == "3 comments are left out\n", "{toml:?}");
+    ensure!(toml.stderr == "3 comments were not converted\n", "{toml:?}");
 
     std::fs::write(directory.path().join("a.toml"), &toml.stdout)?;
     let corefile = convert("a.toml")?;

@@ -87,7 +87,7 @@ fn help_is_no_error() -> anyhow::Result<()> {
             "quiet",
             "version",
             "log-format",
-            "Options of the server:",
+            "Server options:",
         ] {
             ensure!(text.contains(word), "{flag}: {word} in {text}");
         }

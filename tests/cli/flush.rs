@@ -126,10 +126,10 @@ async fn names_are_flushed_from_the_command_line() -> anyhow::Result<()> {
     for (arguments, output, expected) in [
         (
             &["a.example", &address, "--type", "a"][..],
-            "1 entry forgotten\n",
+            "1 cache entry removed\n",
             1,
         ),
-        (&[".", &address, "--below"], "4 entries forgotten\n", 4),
+        (&[".", &address, "--below"], "4 cache entries removed\n", 4),
     ] {
         let ended = flush(arguments)?;
         ended.ensure_code(0)?;

@@ -152,7 +152,10 @@ fn an_admin_endpoint_where_dns_is_answered_is_a_mistake() -> anyhow::Result<()> 
     ended.ensure_code(1)?;
     let expected = "plugin/health: Corefile:3:2: cannot listen on :";
     ensure!(ended.stderr.starts_with(expected), "{ended:?}");
-    ensure!(ended.stderr.contains("answers DNS there"), "{ended:?}");
+    ensure!(
+        ended.stderr.contains("already uses that port for DNS"),
+        "{ended:?}"
+    );
     Ok(())
 }
 

@@ -75,9 +75,9 @@ fn a_key_that_is_not_there_yet_is_kept_with_a_warning() -> anyhow::Result<()> {
 fn a_mistake_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
     for (resolutions, remedy) in [
         ("{www:[]}", "single quotes"),
-        (r#"{"www":["192.0.2"]}"#, "no address"),
-        (r#"{"www":["192.0.2.1","off"]}"#, "no usable host name"),
-        (r#"{"www":["wan"]}"#, "no usable host name"),
+        (r#"{"www":["192.0.2"]}"#, "neither an address"),
+        (r#"{"www":["192.0.2.1","off"]}"#, "nor a valid host name"),
+        (r#"{"www":["wan"]}"#, "nor a valid host name"),
         (r#"{"www":{"ips":["192.0.2.1"],"port":80}}"#, "health_port"),
         (r#"{"a}":["192.0.2.1"]}"#, "a}"),
     ] {

@@ -19,7 +19,7 @@ pub enum AddressError {
     #[error("address {0}: missing port in address (write HOST:PORT or :PORT)")]
     MissingPort(String),
     /// An IPv6 address without brackets.
-    #[error("address {0}: too many colons in address (an IPv6 address stands in brackets)")]
+    #[error("address {0}: too many colons in address (put an IPv6 address in brackets)")]
     TooManyColons(String),
     /// The port is none.
     #[error("address {0}: invalid port (a number up to 65535)")]

@@ -38,7 +38,10 @@ impl Sink {
         } else {
             return !self.has_stopped();
         };
-        let message = format!("more than {excess}, with imports and variables: import less");
+        let message = format!(
+            "the configuration expands to more than {excess}, counting imports and variables: \
+             import less"
+        );
         self.stop(ConfigError::parsing(at, message));
         false
     }
@@ -48,8 +51,8 @@ impl Sink {
         self.budget.zones = self.budget.zones.saturating_add(zones);
         if self.budget.zones > MAX_ZONES {
             let message = format!(
-                "more than {MAX_ZONES} zones: the zones of a block count again for each address \
-                 of 'bind' and for each directive that names none of its own; split the block"
+                "more than {MAX_ZONES} zones: a block's zones are counted once for each 'bind' \
+                 address and once for each directive that lists no zones; split the block"
             );
             self.stop(ConfigError::parsing(at, message));
         }

@@ -75,26 +75,26 @@ fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
         sink.warn(
             &token.position,
             format!(
-                "'{zone}' is the name of a directive but stands where a zone is expected: \
-                 it is served as the zone '{zone}.'"
+                "'{zone}' is the name of a directive but appears where a zone is expected: it is \
+                 served as the zone '{zone}.'"
             ),
         );
     }
     if let Ok(address) = zone.parse::<Ipv4Addr>() {
         let mut message = format!(
-            "'{zone}' is served as the zone '{zone}.': to listen there, write '{}'",
+            "'{zone}' is served as the zone '{zone}.': to listen on that address, write '{}'",
             root_key(key.scheme, key.port)
         );
         if !address.is_unspecified() {
             message.push_str(&format!(
-                " and in the block 'bind {zone}'; the reverse zone is '{zone}/32'"
+                " and add 'bind {zone}' to the block; the reverse zone is '{zone}/32'"
             ));
         }
         sink.warn(&token.position, message);
     }
     if zone == "*" {
         let message = format!(
-            "'*' holds no name but itself: write '{}', which holds all names",
+            "'*' is not a wildcard in a zone name: write '{}' to match all names",
             root_key(key.scheme, key.port)
         );
         sink.warn(&token.position, message);

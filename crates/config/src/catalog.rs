@@ -91,15 +91,15 @@ const OTHERS: &[(&str, &str)] = &[
 const FOREIGN: &[(&str, &str)] = &[
     (
         "autopath",
-        "write 'options ndots:1' into the resolv.conf of clients, so that they ask for whole names first",
+        "add 'options ndots:1' to the clients' resolv.conf, so that they try the full name first",
     ),
     (
         "azure",
-        "write 'forward ZONE ADDRESS' with a server of the zone",
+        "write 'forward ZONE ADDRESS' with an authoritative server of the zone",
     ),
     (
         "clouddns",
-        "write 'forward ZONE ADDRESS' with a server of the zone",
+        "write 'forward ZONE ADDRESS' with an authoritative server of the zone",
     ),
     (
         "etcd",
@@ -107,46 +107,53 @@ const FOREIGN: &[(&str, &str)] = &[
     ),
     (
         "federation",
-        "leave it out: Kubernetes has no such names any more",
+        "remove it: Kubernetes no longer has these names",
     ),
     (
         "geoip",
-        "write 'view' with the ranges of addresses that are meant",
+        "write 'view' with the address ranges of the clients",
     ),
     (
         "grpc",
-        "write 'forward' with the same arguments for upstreams that speak plain DNS",
+        "write 'forward' with the same arguments for upstreams that support plain DNS",
     ),
-    ("grpc_server", "leave it out: clients ask over UDP and TCP"),
+    (
+        "grpc_server",
+        "remove it: clients can query over UDP and TCP",
+    ),
     (
         "https3",
         "write 'https://' or 'quic://' before the zone of the block",
     ),
     (
         "k8s_external",
-        "write 'k8s_gateway ZONE { resources Service }', which has the same names",
+        "write 'k8s_gateway ZONE { resources Service }', which serves the same names",
     ),
     (
         "kubernetes",
-        "leave these names to CoreDNS and write 'forward cluster.local ADDRESS' with its address; 'k8s_gateway' has the names for clients outside the cluster",
+        "leave these names to CoreDNS and write 'forward cluster.local ADDRESS' with its address; \
+         'k8s_gateway' serves names for clients outside the cluster",
     ),
     (
         "nomad",
-        "write 'forward ZONE ADDRESS' with a server that has the names, such as Consul",
+        "write 'forward ZONE ADDRESS' with a server that serves these names, such as Consul",
     ),
     (
         "on",
-        "let what starts the server run the command, such as ExecStartPost of systemd",
+        "run the command from the service manager, for example with ExecStartPost in systemd",
     ),
-    ("pprof", "leave it out: it is for programs in Go"),
+    ("pprof", "remove it: it profiles Go programs only"),
     (
         "route53",
-        "write 'forward ZONE ADDRESS' with a server of the zone",
+        "write 'forward ZONE ADDRESS' with an authoritative server of the zone",
     ),
-    ("shed", "leave it out: queries that wait are bounded anyway"),
+    (
+        "shed",
+        "remove it: the number of waiting queries is always limited",
+    ),
     (
         "shutdown",
-        "let what starts the server run the command, such as ExecStopPost of systemd",
+        "run the command from the service manager, for example with ExecStopPost in systemd",
     ),
     (
         "sign",
@@ -154,11 +161,11 @@ const FOREIGN: &[(&str, &str)] = &[
     ),
     (
         "startup",
-        "let what starts the server run the command, such as ExecStartPre of systemd",
+        "run the command from the service manager, for example with ExecStartPre in systemd",
     ),
     (
         "trace",
-        "write 'log', whose lines tell how long each query took",
+        "write 'log', whose lines show how long each query took",
     ),
 ];
 
@@ -177,7 +184,10 @@ mod tests {
             .map(|row| {
                 let mut cells = row.split('|').map(str::trim);
                 let name = cells.nth(1).expect("a name").replace('`', "");
-                let instead = cells.nth(1).expect("what to do instead").replace('`', "'");
+                let instead = cells
+                    .nth_back(1)
+                    .expect("what to do instead")
+                    .replace('`', "'");
                 (name, instead.trim_end_matches('-').to_owned())
             })
             .collect();

@@ -85,7 +85,7 @@ pub fn corefile_to_toml(
         servers.push(server);
     }
     let text = toml::write(&process, &servers);
-    let read = load_toml("the same in TOML", &text, options);
+    let read = load_toml("the converted TOML", &text, options);
     give(file, &meant, read, text, comments)
 }
 
@@ -108,7 +108,7 @@ pub fn toml_to_corefile(
     let written = crate::toml::parse_as_written(&Arc::from(file), text, options.env, &mut sink);
     let comments = sink.comments();
     let text = corefile::write(&written).map_err(|error| Errors::from(error).redacted(&secrets))?;
-    let read = load_corefile("the same as a Corefile", &text, options);
+    let read = load_corefile("the converted Corefile", &text, options);
     give(file, &meant, read, text, comments)
 }
 
@@ -124,8 +124,8 @@ fn give(
     if is_same {
         return Ok(Converted { text, comments });
     }
-    let message = "the other form would mean something else: a word that comes out of the \
-                   environment is probably more than a word; write it out";
+    let message = "the converted configuration would have a different meaning, probably because an \
+         environment variable expands to several words: replace the reference with its value";
     let start = Position::start_of(file);
     Err(ConfigError::parsing(&start, message).into())
 }

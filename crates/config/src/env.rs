@@ -115,8 +115,7 @@ fn replace(
         let replaced = format!("{before}{}{after}", value_of(body));
         if replaced.len() > MAX_LENGTH {
             let message = format!(
-                "environment references in '{}' make a word of more than {} KiB, or refer to one \
-                 another without end",
+                "environment references in '{}' expand to more than {} KiB, or form a loop",
                 token.text,
                 MAX_LENGTH >> 10
             );
@@ -127,8 +126,7 @@ fn replace(
     Err(ConfigError::parsing(
         &token.position,
         format!(
-            "environment references in '{}' refer to one another without end, or are more \
-             than {} in one word",
+            "environment references in '{}' form a loop, or there are more than {} in one word",
             token.text,
             MAX_ROUNDS - 1
         ),
@@ -142,7 +140,10 @@ fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Sink) -> String {
     value.unwrap_or_else(|| {
         sink.warn(
             &token.position,
-            format!("environment variable '{name}' is not set: read as empty (a default: {{${name}:value}})"),
+            format!(
+                "environment variable '{name}' is not set: read as empty (to set a default, write \
+                 {{${name}:value}})"
+            ),
         );
         String::new()
     })

@@ -313,7 +313,10 @@ mod tests {
     fn every_directive_is_written_as_on_its_page() {
         for form in FORMS.iter().filter(|form| !form.properties.is_empty()) {
             // Tests run in the directory of their crate.
-            let page = format!("../../docs/reference/directives/{}.md", form.name());
+            let page = match form.name() {
+                "console" => "../../docs/reference/console.md".to_owned(),
+                name => format!("../../docs/reference/directives/{name}.md"),
+            };
             let page = std::fs::read_to_string(&page).expect(&page);
             let (_, syntax) = page.split_once("## Syntax").expect("it has a syntax");
             let written: Vec<&str> = syntax

@@ -122,7 +122,7 @@ fn taken_apart(
     }
     if warns && !word.literal {
         let message = format!(
-            "'{}': spaces separate words: leave out the comma",
+            "'{}': arguments are separated by spaces: remove the comma",
             word.text
         );
         sink.warn(&word.position, message);
@@ -168,7 +168,7 @@ fn warn_of_quotes(directive: &Directive, sink: &mut Sink) {
     let is_quoted = |word: &&Token| !word.literal && word.text.starts_with(portolan_text::is_quote);
     for word in directive.arguments.iter().chain(words).filter(is_quoted) {
         let message = format!(
-            "{} begins with a quote that is a part of the word: write \"...\"",
+            "{} begins with a quote character that is read as part of the value: write \"...\"",
             word.text
         );
         sink.warn(&word.position, message);
@@ -185,7 +185,7 @@ fn warn_of_property(directive: &Directive, sink: &mut Sink) {
     let words = directive.arguments.iter().skip(first);
     if let Some(word) = words.filter(|_| !OWN.contains(&name)).find(is_property) {
         let message = format!(
-            "'{}' is a property of '{name}', and none here: {INTO_BRACES}",
+            "'{}' is a property of '{name}', but is used here as an argument: {INTO_BRACES}",
             word.text,
         );
         sink.warn(&word.position, message);
@@ -201,7 +201,7 @@ fn warn_of_boolean(name: &Token, words: &[Token], kind: Kind, sink: &mut Sink) {
     let is_one_of = |list: &[&str]| list.iter().any(|one| word.text.eq_ignore_ascii_case(one));
     let name_text = &name.text;
     let remedy = if is_one_of(&["false", "no", "off", "none", "never"]) {
-        format!("leave '{name_text}' out")
+        format!("remove '{name_text}'")
     } else if !is_one_of(&["true", "yes", "on", "all", "any", "always", "*"]) {
         return;
     } else if name.literal {
@@ -210,7 +210,7 @@ fn warn_of_boolean(name: &Token, words: &[Token], kind: Kind, sink: &mut Sink) {
     } else {
         format!("for all names, write '{name_text}' alone")
     };
-    let message = format!("'{}' is taken for a zone: {remedy}", word.text);
+    let message = format!("'{}' is read as a zone: {remedy}", word.text);
     sink.warn(&word.position, message);
 }
 
@@ -218,7 +218,8 @@ fn warn_of_boolean(name: &Token, words: &[Token], kind: Kind, sink: &mut Sink) {
 fn warn_of_wildcard(word: &Token, sink: &mut Sink) {
     if let Some(zone) = word.text.strip_prefix("*.").filter(|zone| !zone.is_empty()) {
         let message = format!(
-            "'{}' holds no name but itself: write '{zone}', which holds all names below it",
+            "'{}' is not a wildcard in a zone name: write '{zone}', which includes all names \
+             below it",
             word.text
         );
         sink.warn(&word.position, message);
@@ -237,8 +238,8 @@ fn warn_of_port(word: &Token, sink: &mut Sink) {
     };
     if address.parse::<Ipv6Addr>().is_ok() && host.parse::<Ipv6Addr>().is_ok() {
         let message = format!(
-            "'{address}' is an address as a whole: an IPv6 address with a port is written \
-             {scheme}[{host}]:{port}"
+            "'{address}' is read as an address without a port: an IPv6 address with a port is \
+             written {scheme}[{host}]:{port}"
         );
         sink.warn(&word.position, message);
     }

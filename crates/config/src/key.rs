@@ -111,9 +111,12 @@ fn listen_there(address: IpAddr, key: &str) -> String {
     let bind = if address.is_unspecified() {
         String::new()
     } else {
-        format!(" and in the block 'bind {address}'")
+        format!(" and add 'bind {address}' to the block")
     };
-    format!("a key is a zone, not an address: to listen on {address}, write '{key}'{bind}")
+    format!(
+        "a server block begins with a zone, not an address: to listen on {address}, write \
+         '{key}'{bind}"
+    )
 }
 
 /// Reads a scheme. To serve an encrypted one in the clear would be worse than not to
@@ -137,7 +140,8 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
     }
     let suggestion = suggestion(&lower, ["dns", "tls", "https", "quic"]);
     Err(format!(
-        "unknown scheme '{scheme}://'{suggestion}: a key is [dns://|tls://|https://|quic://]zone[:port]"
+        "unknown scheme '{scheme}://'{suggestion}: a server block begins with \
+         [dns://|tls://|https://|quic://]zone[:port]"
     ))
 }
 

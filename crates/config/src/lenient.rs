@@ -56,7 +56,7 @@ impl Scope<'_> {
     pub(crate) fn ignore_rest(&mut self, words: &mut Words<'_>) {
         if let [first, ..] = words.rest() {
             let message = format!(
-                "too many arguments: the line is ignored from '{}' on",
+                "too many arguments: '{}' and the rest of the line are ignored",
                 first.text
             );
             self.warn_ignored(first, Extent::Part, message);

@@ -118,7 +118,7 @@ impl Lexer<'_> {
         notation::translated(&format!("{text}{rest}"))
             .filter(|_| names_upstreams)
             .map_or_else(
-                || "; quote the word if it belongs to it".to_owned(),
+                || "; quote the word if the '#' is part of it".to_owned(),
                 |upstream| format!(", to the end of the line; write {upstream}"),
             )
     }

@@ -255,7 +255,7 @@ fn warn_of_other<T: PartialEq>(
         && own.position != counting.position
     {
         let at = &counting.position;
-        let message = format!("'{name}' is for the process: the one at {at} counts");
+        let message = format!("'{name}' is global; only the one at {at} is used");
         match own == counting {
             true => sink.warn(&own.position, message),
             false => sink.warn_ignored(name, Extent::Whole, &own.position, message),

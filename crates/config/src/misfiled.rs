@@ -105,4 +105,4 @@ fn is_corefile(line: &str) -> bool {
 
 /// What to do with a fence.
 pub(crate) const FENCE: &str =
-    "this line marks code on the page that the text was copied from: leave out all such lines";
+    "this line is a Markdown code fence that was copied with the text: remove all such lines";

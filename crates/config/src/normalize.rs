@@ -26,7 +26,10 @@ fn header_rule(property: &mut Property, sink: &mut Sink) {
     }
     if matches!(property.name.text.as_str(), "set" | "clear") {
         let action = property.name.clone();
-        let message = format!("'{0}' is read as 'response {0}': write that", action.text);
+        let message = format!(
+            "'{0}' is read as 'response {0}': use that form instead",
+            action.text
+        );
         sink.warn(&action.position, message);
         "response".clone_into(&mut property.name.text);
         property.arguments.insert(0, action);

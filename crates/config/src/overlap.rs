@@ -61,8 +61,8 @@ fn has_conditions(block: &ServerBlock) -> bool {
 /// Says that a block before this one takes its queries.
 fn never_reached(this: &str, first: &Position) -> String {
     format!(
-        "this block is never reached for {this}: the block at {first} has no 'view', stands \
-         first and takes every query; put this block before it"
+        "this block is never reached for {this}: the block at {first} has no 'view', comes first \
+         and receives every query; put this block before it"
     )
 }
 
@@ -101,7 +101,7 @@ fn conflict(
             let hint = if std::ptr::eq(block, *first) {
                 ""
             } else {
-                "; blocks for one zone are told apart by 'view'"
+                "; use 'view' to serve one zone from several blocks"
             };
             return Some(ConfigError::parsing(
                 &key.position,
@@ -144,7 +144,7 @@ fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Sink) -> BTreeSet<u
             && mixed.insert(key.port)
         {
             let message = format!(
-                "port {} cannot be for {}:// here and for {}:// at {}",
+                "port {} cannot be used for {}:// here and for {}:// at {}",
                 key.port,
                 key.scheme.as_str(),
                 first.scheme.as_str(),
@@ -174,8 +174,8 @@ fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: 
                 sink.error(ConfigError::parsing(
                     &key.position,
                     format!(
-                        "this block {this} 'bind' and the one at {first} {other}: blocks on \
-                         port {} must all have it or none",
+                        "this block {this} 'bind' and the one at {first} {other}: blocks on port \
+                         {} must either all use 'bind' or all omit it",
                         key.port
                     ),
                 ));
@@ -185,5 +185,5 @@ fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: 
 }
 
 /// What is said of a view that takes every query, where another block does so as well.
-const NO_CONDITION: &str = "'expr' is missing: without it the view takes every query, as another \
-                            block for the same zone does; write 'expr CONDITION' into its braces";
+const NO_CONDITION: &str = "'expr' is missing: without it the view matches every query, as another block for the same \
+     zone does; write 'expr CONDITION' into its braces";

@@ -36,7 +36,7 @@ fn read_properties(directive: &mut Directive, sink: &mut Sink) {
         }
         Instead::Nothing(why) => {
             let name = &property.name;
-            let message = format!("'{}' of 'proxy' is left out: {why}", name.text);
+            let message = format!("'{}' of 'proxy' is ignored: {why}", name.text);
             sink.warn(&name.position, message);
             false
         }
@@ -64,8 +64,8 @@ fn instead_of(property: &Property) -> Instead {
         ("policy", ["first"]) => Instead::Words("policy", Some("sequential")),
         ("policy", ["least_conn"]) => Instead::Words("policy", Some("random")),
         ("protocol", ["dns", "force_tcp"]) => Instead::Words("force_tcp", None),
-        ("protocol", ["dns"]) => Instead::Nothing("upstreams are asked so anyway"),
-        ("spray", _) => Instead::Nothing("where all upstreams fail, one is asked all the same"),
+        ("protocol", ["dns"]) => Instead::Nothing("this is how upstreams are always queried"),
+        ("spray", _) => Instead::Nothing("if all upstreams are down, one is still tried"),
         ("fail_timeout", _) => {
             Instead::Nothing("an upstream that failed is used again as soon as it answers a probe")
         }

@@ -15,7 +15,7 @@ pub(crate) enum ReadError {
     #[error("not a regular file")]
     NotRegular,
     /// Longer than [`MAX_FILE_LENGTH`].
-    #[error("larger than {MAX_FILE_LENGTH} octets")]
+    #[error("larger than {MAX_FILE_LENGTH} bytes")]
     TooLarge,
 }
 

@@ -4,7 +4,7 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SizeError {
     /// No whole number comes first, or it is more than 2^64-1 octets.
-    #[error("'{0}' is not a size: write a number of octets, or a number and KiB, MiB or GiB")]
+    #[error("'{0}' is not a size: write a number of bytes, or a number and KiB, MiB or GiB")]
     Invalid(String),
     /// What follows the number is no unit.
     #[error("'{unit}' is not a unit of size{suggestion}")]

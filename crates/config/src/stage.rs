@@ -67,11 +67,7 @@ impl ServerBlock {
         let occurrences = self.occurrences();
         let with = |role| occurrences.iter().filter(move |found| found.role == role);
         let mut stages = Vec::new();
-        for found in with(Role::Around) {
-            let note = format!("around: {}", found.note);
-            stages.push(reached(found.name, found.position, note));
-        }
-        for found in with(Role::First) {
+        for found in with(Role::Around).chain(with(Role::First)) {
             stages.push(reached(found.name, found.position, found.note.clone()));
         }
         self.push_fixed(&route, &mut stages);
@@ -81,13 +77,21 @@ impl ServerBlock {
         stages
     }
 
+    /// Returns the name and position of each directive that is not a stage, such as `bind`, `rrl`
+    /// or `publish`.
+    pub fn settings(&self) -> Vec<(&'static str, &Position)> {
+        let found = self.occurrences().into_iter();
+        let settings = found.filter(|found| found.role == Role::Setting);
+        settings.map(|found| (found.name, found.position)).collect()
+    }
+
     /// Adds the stages that answer from a table, a cache or upstreams.
     fn push_fixed(&self, route: &Route<'_>, stages: &mut Vec<StageInfo>) {
         stages.extend(route.locals.iter().map(|local| route.judge_local(local)));
         if let Some(traefik) = &self.traefik_externals
             && !traefik.enabled
         {
-            let note = "switched off by TRAEFIK_EXTERNALS_ENABLED".to_owned();
+            let note = "disabled by TRAEFIK_EXTERNALS_ENABLED".to_owned();
             stages.push(StageInfo {
                 reached: false,
                 ..reached("traefik-externals", &traefik.position, note)
@@ -96,9 +100,12 @@ impl ServerBlock {
         if let Some(cache) = &self.cache {
             let covers = |name: &Name| cache.zones.iter().any(|zone| name.is_within(zone));
             let note = if self.forward.is_empty() {
-                "nothing behind it is worth keeping".to_owned()
+                "caches nothing, because this block has no 'forward'".to_owned()
             } else {
-                format!("keeps what is forwarded within {}", list(&cache.zones))
+                format!(
+                    "caches forwarded answers for names within {}",
+                    list(&cache.zones)
+                )
             };
             let stage = route.judge("cache", &cache.position, note, covers);
             // An idle cache changes no answer.

@@ -71,7 +71,7 @@ fn read(text: &str, mut source: Source<'_>) -> Vec<RawBlock> {
                 blocks.extend(servers.filter_map(|node| server::block(node, &mut source)));
             }
             _ if name == "server" => {
-                source.error(at, "there can be several servers: write [[server]]");
+                source.error(at, "`server` must be an array of tables: write [[server]]");
                 blocks.extend(server::block(node, &mut source));
             }
             _ => match form_of(name).filter(|form| form.shape == Shape::Process) {

@@ -111,7 +111,7 @@ impl<'a> Words<'a> {
     /// Checks that every word has been read.
     pub(crate) fn end(&mut self) -> Result<(), ConfigError> {
         match self.take() {
-            Some(_) => Err(self.argument_error_because(Some("one word too many"))),
+            Some(_) => Err(self.argument_error_because(Some("too many arguments"))),
             None => Ok(()),
         }
     }
@@ -182,7 +182,7 @@ impl<'a> Words<'a> {
 
     /// A word is missing.
     fn too_few(&self) -> ConfigError {
-        self.argument_error_because(Some("a word is missing"))
+        self.argument_error_because(Some("an argument is missing"))
     }
 
     /// Too few words, or too many, and which of the two.
@@ -206,7 +206,8 @@ impl<'a> Words<'a> {
         let mut suggestion = suggestion(word, self.plugin.form.property_names());
         if suggestion.is_empty() && (self.plugin.is_directive)(word) {
             let plugin = self.plugin.name();
-            suggestion = format!(" (a directive: is the block of '{plugin}' closed?)");
+            suggestion =
+                format!(" (this is a directive: is the closing brace of '{plugin}' missing?)");
         }
         self.error(format!("unknown property '{word}'{suggestion}"))
     }

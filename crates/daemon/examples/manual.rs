@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use clap::{CommandFactory as _, ValueEnum as _};
+use clap::ValueEnum as _;
 
 #[path = "../src/cli.rs"]
 #[expect(dead_code, reason = "only its description is of interest here")]
@@ -18,7 +18,7 @@ fn main() -> anyhow::Result<()> {
     let directory = std::env::args_os().nth(1);
     let directory = PathBuf::from(directory.context("which DIRECTORY?")?);
     fs::create_dir_all(&directory)?;
-    clap_mangen::generate_to(Cli::command(), &directory)?;
+    clap_mangen::generate_to(Cli::definition(), &directory)?;
     for shell in Shell::value_variants() {
         // As the shells look for them.
         let name = match shell {

@@ -168,8 +168,8 @@ fn first_port(options: &Options) -> Option<u16> {
 fn configured(options: &Options) -> (String, String) {
     let named = options.conf.as_ref().or(options.config.as_ref());
     let remedy = match named {
-        Some(_) => "give the address that the server has, HOST:PORT",
-        None => "add the `-conf FILE` that the server runs with, or its address, HOST:PORT",
+        Some(_) => "pass the server's address as HOST:PORT",
+        None => "add the `-conf FILE` that the server runs with, or pass its address as HOST:PORT",
     };
     let (address, source) = match Origin::find(options) {
         Ok(origin) => health_of(&origin, options.port),
@@ -183,7 +183,7 @@ fn configured(options: &Options) -> (String, String) {
 /// The health endpoint that a configuration has, if any, and what to call the one that is asked.
 fn health_of(origin: &Origin, port: Option<u16>) -> (Option<String>, String) {
     let Ok(loaded) = origin.load(port) else {
-        let source = format!("the default, as {origin} cannot be used");
+        let source = format!("the default, because {origin} cannot be used");
         return (None, source);
     };
     let mut blocks = loaded.config.blocks.iter();
@@ -192,7 +192,10 @@ fn health_of(origin: &Origin, port: Option<u16>) -> (Option<String>, String) {
             Some(health.value.address.to_string()),
             format!("the address of `health` in {origin}"),
         ),
-        None => (None, format!("the default, as {origin} has no `health`")),
+        None => (
+            None,
+            format!("the default, because {origin} has no `health`"),
+        ),
     }
 }
 
@@ -224,7 +227,7 @@ fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     };
     let port: u16 = port
         .parse()
-        .with_context(|| format!("{address}: no port number"))?;
+        .with_context(|| format!("{address}: invalid port number"))?;
     let (v4, v6) = (
         SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
         SocketAddr::from((Ipv6Addr::LOCALHOST, port)),
@@ -269,7 +272,7 @@ fn speak(
     stream
         .take(ANSWER)
         .read_to_end(&mut answer)
-        .context("no answer")?;
+        .with_context(|| format!("no answer from {server}"))?;
     let answer = String::from_utf8_lossy(&answer);
     let status = answer.lines().next().unwrap_or_default();
     let body = answer.split_once("\r\n\r\n").map(|(_, body)| body);
@@ -277,10 +280,14 @@ fn speak(
     match status.split(' ').nth(1) {
         Some("200") => Ok(body.to_owned()),
         // What is wrong with an order is in the body.
-        Some("400" | "403" | "421") if !body.is_empty() => {
-            anyhow::bail!("{server}: {}", detail(body.trim_end()))
+        Some("400") if !body.is_empty() => anyhow::bail!("{}", detail(body.trim_end())),
+        Some("403" | "421") if !body.is_empty() => {
+            anyhow::bail!(
+                "the server at {server} refused the request: {}",
+                detail(body.trim_end())
+            )
         }
-        _ => anyhow::bail!("{server} answers {status:?}"),
+        _ => anyhow::bail!("unexpected response from {server}: {status:?}"),
     }
 }
 
@@ -288,8 +295,14 @@ fn speak(
 fn detail(body: &str) -> String {
     let problem: Result<serde_json::Value, _> = serde_json::from_str(body);
     let detail = problem.ok().and_then(|problem| {
-        let detail = problem.get("detail")?.as_str();
-        detail.map(str::to_owned)
+        let detail = problem.get("detail")?.as_str()?;
+        // The detail begins with the name of the parameter, if one is at fault.
+        let parameter = problem.get("parameter").and_then(serde_json::Value::as_str);
+        Some(match parameter {
+            None => detail.to_owned(),
+            Some("name" | "type") => format!("invalid value for {detail}"),
+            Some(_) => format!("invalid value for --{detail}"),
+        })
     });
     detail.unwrap_or_else(|| body.to_owned())
 }
@@ -312,6 +325,15 @@ mod tests {
             let expected: Vec<SocketAddr> = expected.iter().map(|a| a.parse().unwrap()).collect();
             assert_eq!(targets(address).unwrap(), expected, "{address}");
         }
+    }
+
+    #[test]
+    fn a_rejected_parameter_is_named_in_words() {
+        let body = r#"{"parameter":"name","detail":"name: empty label"}"#;
+        assert_eq!(detail(body), "invalid value for name: empty label");
+        let body = r#"{"parameter":"to","detail":"to: unknown"}"#;
+        assert_eq!(detail(body), "invalid value for --to: unknown");
+        assert_eq!(detail(r#"{"detail":"not allowed"}"#), "not allowed");
     }
 
     #[test]

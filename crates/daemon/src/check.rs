@@ -119,7 +119,7 @@ fn doubts(loaded: &Loaded) -> Vec<Finding> {
 /// asked for.
 fn refused_here(config: &Config) -> Vec<(Position, anyhow::Error)> {
     let directives =
-        Directives::register(&Registry::new()).expect("what sources count has names that differ");
+        Directives::register(&Registry::new()).expect("the metrics of sources have distinct names");
     let mut refused = Vec::new();
     for block in &config.blocks {
         if let Some(first) = block.bind.first()
@@ -180,7 +180,7 @@ fn open_certificates(forward: &Forward) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The stages of each server block, in the order in which they are tried.
+/// The stages of each server block, in the order in which they are tried, and its other directives.
 fn stages(config: &Config) -> String {
     let mut text = String::new();
     for block in &config.blocks {
@@ -212,6 +212,13 @@ fn stages(config: &Config) -> String {
                 stage.position,
                 stage.note,
             );
+        }
+        let settings = block.value.settings();
+        if !settings.is_empty() {
+            text.push_str("  Other directives:\n");
+        }
+        for (name, position) in settings {
+            let _ = writeln!(text, "     {name:<18} {position}");
         }
     }
     text

@@ -35,7 +35,9 @@ pub(crate) fn check<'a>(
         if listeners.clone().any(is_here) {
             return Err(admin::BindError::Listen {
                 addr: endpoint.addr.clone(),
-                source: io::Error::other("this server answers DNS there: take another port"),
+                source: io::Error::other(
+                    "this server already uses that port for DNS: choose another port",
+                ),
             });
         }
     }
@@ -50,9 +52,9 @@ pub(crate) fn dns_error(askers: &Askers, error: &BindError) -> anyhow::Error {
     let sockets = || std::fs::read_to_string(SOCKETS).unwrap_or_default();
     if is_taken && has_stubs_alone(&sockets()) {
         return anyhow::anyhow!(
-            "{told}\nIt is systemd-resolved, at {} alone. Both can serve: write `bind ADDRESS` \
-             into the server block, with the address of this host that clients ask (ip -brief \
-             address)",
+            "{told}\nThe port is used by systemd-resolved, which listens only on {}. To run both, \
+             add `bind ADDRESS` to the server block, with the address of this host that clients \
+             query (see `ip -brief address`)",
             STUBS[0]
         );
     }

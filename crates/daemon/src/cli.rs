@@ -4,13 +4,14 @@ use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{Arg, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
 
 /// A DNS server for container hosts.
 #[derive(Debug, Parser)]
 #[command(name = "portolan", disable_version_flag = true, max_term_width = 100)]
 #[command(
-    after_help = "Flags may be written with one dash, as CoreDNS has them: -conf, -dns.port."
+    after_help = "As in CoreDNS, server options also work with one dash: -conf, -dns.port.\n\
+                  Run 'portolan COMMAND --help' for the options of a command."
 )]
 pub(crate) struct Cli {
     /// What to do; `serve` if nothing is said.
@@ -24,36 +25,39 @@ pub(crate) struct Cli {
     pub(crate) extra: Vec<String>,
 }
 
-/// Flags of the server, which may stand behind any command.
+/// Flags of the server, which are accepted after any command.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Options of the server")]
+#[command(next_help_heading = "Server options")]
 pub(crate) struct Options {
-    /// Corefile to load; `stdin` reads standard input [default: ./Corefile, else built in]
+    /// Corefile to load; `stdin` reads standard input [default: ./Corefile if it exists, otherwise
+    /// the built-in configuration]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) conf: Option<String>,
-    /// The same configuration written in TOML
+    /// TOML configuration to load instead of a Corefile
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "conf")]
     pub(crate) config: Option<String>,
-    /// Port for server blocks that name none [default: 53; 54 for the built-in configuration]
+    /// Port for server blocks that do not specify one [default: 53; 54 for the built-in
+    /// configuration]
     #[arg(short = 'p', long = "dns.port", global = true, value_name = "PORT")]
     pub(crate) port: Option<u16>,
-    /// File to write the process id to, once all ports are open
+    /// File to write the process ID to, once all ports are open
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) pidfile: Option<PathBuf>,
-    /// User to become once all ports are open, `NAME|UID[:GROUP]`, if started as root; `root` stays
-    /// [default: `PORTOLAN_USER`, else 1000 for the main process of a container, else root]
+    /// If started as root, switch to this user (`NAME|UID[:GROUP]`) once all ports are open; `root`
+    /// keeps root privileges [default: `PORTOLAN_USER` if set, 1000 for the main process of a
+    /// container, otherwise root]
     #[arg(long, global = true, value_name = "USER")]
     pub(crate) user: Option<String>,
-    /// Print the directives that are known, and exit
+    /// List the supported directives and exit
     #[arg(long)]
     pub(crate) plugins: bool,
-    /// Print no banner
+    /// Do not print the startup banner
     #[arg(long, global = true)]
     pub(crate) quiet: bool,
-    /// Print the version, and exit
+    /// Print the version and exit
     #[arg(long)]
     pub(crate) version: bool,
-    /// Form of the log lines
+    /// Log format
     #[arg(
         long = "log-format",
         global = true,
@@ -66,28 +70,28 @@ pub(crate) struct Options {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Answer queries (the default)
+    /// Run the DNS server (the default)
     Serve,
-    /// Validate a configuration, and show the order of its stages
+    /// Validate a configuration and show the order in which its directives run
     Check {
-        /// The file; `.toml` is read as TOML [default: as for `serve`]
+        /// Corefile, or TOML if the name ends in `.toml` [default: the file that `serve` loads]
         file: Option<String>,
-        /// Print mistakes and warnings as JSON, for editors
+        /// Print errors and warnings as JSON, for editors
         #[arg(long)]
         json: bool,
     },
-    /// Write a Corefile as TOML, or TOML as a Corefile; references to the environment stay
+    /// Convert a Corefile to TOML, or TOML to a Corefile
     Convert {
-        /// The file; `.toml` is read as TOML [default: as for `serve`]
+        /// Corefile, or TOML if the name ends in `.toml` [default: the file that `serve` loads]
         file: Option<String>,
     },
-    /// Ask a running server whether it is healthy: exit code 0 or 1
+    /// Check that the server is alive (exit code 1 if it is not)
     Health {
         /// Where the server is asked.
         #[command(flatten)]
         address: Address,
     },
-    /// Show the members of the cluster, as a running server sees them
+    /// List the members of the cluster
     Members {
         /// Where the server is asked.
         #[command(flatten)]
@@ -96,50 +100,50 @@ pub(crate) enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Remove a name from the cache of a running server
+    /// Remove a name from the server's cache
     Flush {
-        /// The name; with `--below`, `.` is all names
+        /// Name to remove; `.` with `--below` empties the cache
         name: String,
         /// Where the server is asked.
         #[command(flatten)]
         address: Address,
-        /// Only this type of it
+        /// Remove only records of this type
         #[arg(long = "type", value_name = "TYPE")]
         qtype: Option<String>,
-        /// The names below it as well
+        /// Also remove all subdomains of the name
         #[arg(long)]
         below: bool,
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Explain the answer for a name: exit code 5 if the client gets no records
+    /// Explain how a name is answered (exit code 5 if the client gets no records)
     Explain(ExplainArgs),
-    /// List the records of all sources and zones, with their owners: exit code 5 if there are none
+    /// List local records and where they come from (exit code 5 if there are none)
     Records(RecordsArgs),
-    /// List the upstreams, with their state: exit code 4 if one is down
+    /// List the upstream servers and their state (exit code 4 if one is down)
     Upstreams {
         /// How the server is asked.
         #[command(flatten)]
         asker: Asker,
     },
-    /// List the targets of pools, with their state: exit code 4 if one is down
+    /// List the pool targets and their health (exit code 4 if one is down)
     Pools(Asker),
-    /// Show the public address, and each server's reply: exit code 4 without a quorum
+    /// Show the public IP address (exit code 4 if it is unknown or unconfirmed)
     Wan(Asker),
-    /// Translate the flags of another server into a Corefile
+    /// Generate a Corefile from another server's configuration
     #[command(subcommand)]
     Import(Import),
-    /// Show whether all is well: exit code 3 if no server runs, 4 if something is wrong
+    /// Show the server's status (exit code 3 if it is not running, 4 if it has a problem)
     Status(StatusArgs),
-    /// Show a live overview of the server; `q` quits
+    /// Show a live overview of the server; press `q` to quit
     Top(TopArgs),
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: Shell,
     },
-    /// List the names to publish, with their state
+    /// List or synchronize the names that are published to external DNS providers
     Publish(PublishArgs),
     /// Print the DS records of signed zones; needs no running server
     #[command(subcommand)]
@@ -151,9 +155,9 @@ pub(crate) enum Command {
 /// What to tell of signed zones.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DnssecAction {
-    /// Print the DS records that the parent of a zone needs
+    /// Print the DS records to add to the parent zone
     Ds {
-        /// The zone
+        /// Name of the signed zone
         zone: String,
     },
 }
@@ -172,8 +176,8 @@ pub(crate) enum Shell {
 /// How a running server is asked.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Asker {
-    /// The server: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` for one of several
-    /// on this host [default: `PORTOLAN_AT`, else the one of this host]
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
     #[arg(long, value_name = "SERVER")]
     pub(crate) at: Option<String>,
     /// Print JSON
@@ -184,9 +188,11 @@ pub(crate) struct Asker {
 /// Where `health`, `members` and `flush` ask.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Address {
-    /// Address of its health endpoint, `HOST:PORT` [default: from the configuration]
+    /// `HOST:PORT` of the server's health endpoint [default: the `health` address in ./Corefile or
+    /// in the file given with `-conf`]
     address: Option<String>,
-    /// The same as a flag; `portolan/DNS-PORT` is one of several servers on this host
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host
     #[arg(long, value_name = "SERVER", conflicts_with = "address")]
     at: Option<String>,
 }
@@ -194,18 +200,18 @@ pub(crate) struct Address {
 /// What is to be explained.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExplainArgs {
-    /// The name; an address means its reverse name
+    /// Domain name or URL; an IP address is looked up in reverse
     pub(crate) name: String,
-    /// The type [default: A]
+    /// Record type [default: A]
     #[arg(value_name = "TYPE")]
     pub(crate) rtype: Option<String>,
-    /// Whose question it is [default: this host's]
+    /// Client address to simulate [default: this host]
     #[arg(long, value_name = "IP")]
     pub(crate) client: Option<IpAddr>,
-    /// The listener that is asked, such as `:54` [default: the first]
+    /// Listener that receives the query, such as `:54` [default: the first listener]
     #[arg(long, value_name = "LISTENER")]
     pub(crate) to: Option<String>,
-    /// Ask upstreams as well, if the answer depends on them
+    /// Also query the upstreams, if the answer depends on them
     #[arg(long)]
     pub(crate) resolve: bool,
     /// How the server is asked.
@@ -216,18 +222,18 @@ pub(crate) struct ExplainArgs {
 /// Which records are listed.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecordsArgs {
-    /// A part of the name, the value or the owner
+    /// Text to search for in the name, value or owner of a record
     pub(crate) text: Option<String>,
-    /// Only this type
+    /// List only records of this type
     #[arg(long = "type", value_name = "TYPE")]
     pub(crate) rtype: Option<String>,
-    /// Only those of this host
+    /// List only records from this host
     #[arg(long, value_name = "HOST")]
     pub(crate) host: Option<String>,
-    /// Only those that are not answered
+    /// List only records that are not served
     #[arg(long)]
     pub(crate) hidden: bool,
-    /// Only names behind this one
+    /// Start listing after this name
     #[arg(long, value_name = "NAME")]
     pub(crate) after: Option<String>,
     /// How the server is asked.
@@ -238,19 +244,19 @@ pub(crate) struct RecordsArgs {
 /// What is asked of publishers.
 #[derive(Debug, clap::Args)]
 pub(crate) struct PublishArgs {
-    /// Read the containers, bring the zones in line once, and end; no server is asked
+    /// Synchronize the zones once and exit; needs no running server
     #[arg(long, group = "alone", conflicts_with_all = ["at", "json"])]
     pub(crate) once: bool,
-    /// Delete all records that are ours, and end; stop the server first
+    /// Delete all records that this configuration owns and exit; stop the server first
     #[arg(long, group = "alone", conflicts_with_all = ["at", "json"])]
     pub(crate) withdraw: bool,
-    /// With --once or --withdraw: say what would be done, and do nothing
+    /// With --once or --withdraw: show the changes without making them
     #[arg(long, requires = "alone")]
     pub(crate) dry_run: bool,
-    /// Take over the existing records of these names; with --once, without a server
+    /// Take over the existing records of these names; with --once, needs no running server
     #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with = "withdraw")]
     pub(crate) take_over: Vec<String>,
-    /// With --take-over: only at this publisher
+    /// With --take-over: take the records over only in this publisher
     #[arg(long, value_name = "NAME", requires = "take_over")]
     pub(crate) publisher: Option<String>,
     /// What to do; list the names if nothing is said.
@@ -264,9 +270,9 @@ pub(crate) struct PublishArgs {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum PublishAction {
-    /// Let a publisher delete names that it holds because they are many
+    /// Allow deletions that a publisher is holding back because they exceed `max_delete`
     Confirm {
-        /// The publisher
+        /// Name of the publisher
         name: String,
         /// How the server is asked.
         #[command(flatten)]
@@ -277,10 +283,10 @@ pub(crate) enum PublishAction {
 /// The server whose flags are read.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Import {
-    /// Read the flags of a-healthy-dns
+    /// Import the flags of a-healthy-dns
     #[command(name = "a-healthy-dns")]
     AHealthyDns(HealthyFlags),
-    /// Read the flags, the Helm values or the Deployment of external-dns
+    /// Import the flags, the Helm values or the Deployment of external-dns
     #[command(name = "external-dns")]
     ExternalDns(ExternalDnsArgs),
 }
@@ -291,7 +297,7 @@ pub(crate) struct ExternalDnsArgs {
     /// A YAML file with Helm values, a Flux release or a Deployment; `-` reads standard input
     #[arg(short = 'f', long, value_name = "FILE")]
     pub(crate) values: Option<String>,
-    /// That file, without --values, and then flags of external-dns, which add to it
+    /// The YAML file (unless --values is used), followed by any additional external-dns flags
     #[arg(
         value_name = "FILE|FLAGS",
         trailing_var_arg = true,
@@ -303,28 +309,28 @@ pub(crate) struct ExternalDnsArgs {
 /// The flags of a-healthy-dns.
 #[derive(Debug, clap::Args)]
 pub(crate) struct HealthyFlags {
-    /// The zone
+    /// Name of the zone
     #[arg(long, value_name = "ZONE")]
     pub(crate) hosted_zone: String,
     /// Names within the zone, with their addresses and ports
     #[arg(long, value_name = "JSON")]
     pub(crate) zone_resolutions: String,
-    /// The servers of the zone, the primary first
+    /// Name servers of the zone, the primary first
     #[arg(long, value_name = "JSON")]
     pub(crate) ns: String,
-    /// Further zones with the same names
+    /// Additional zones that contain the same names
     #[arg(long, value_name = "JSON", default_value = "[]")]
     pub(crate) alias_zones: String,
     /// The port to listen on
     #[arg(long = "port", value_name = "PORT", default_value = "53053")]
     pub(crate) listen: u16,
-    /// Seconds from one probe to the next
+    /// Interval between health checks, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     pub(crate) test_min_interval: u16,
-    /// Seconds that a probe may take
+    /// Timeout of a health check, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "2")]
     pub(crate) test_timeout: u16,
-    /// Only `debug` changes something
+    /// Log level; only `debug` has an effect
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
     /// The PEM file of the key that signs the zone
@@ -338,8 +344,8 @@ pub(crate) struct HealthyFlags {
 /// Which server is watched.
 #[derive(Debug, clap::Args)]
 pub(crate) struct TopArgs {
-    /// The server: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` for one of several
-    /// on this host [default: `PORTOLAN_AT`, else the one of this host]
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
     #[arg(long, value_name = "SERVER")]
     pub(crate) at: Option<String>,
 }
@@ -347,7 +353,7 @@ pub(crate) struct TopArgs {
 /// How long to wait for a server that is well.
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatusArgs {
-    /// Wait until all is well, for so long at most: `30s`, `2m`
+    /// Wait up to this long for the server to run without problems, such as `30s` or `2m`
     #[arg(long, value_name = "DURATION")]
     pub(crate) wait: Option<humantime::Duration>,
     /// How the server is asked.
@@ -358,9 +364,9 @@ pub(crate) struct StatusArgs {
 /// Form of the log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// As CoreDNS writes them.
+    /// Plain text, as in CoreDNS.
     Text,
 }
 
@@ -381,16 +387,40 @@ const LONG_FLAGS: [&str; 10] = [
 /// Flags that are given or not. As in Go they may say so: `-quiet=true`.
 const BOOLEAN_FLAGS: [&str; 3] = ["plugins", "quiet", "version"];
 
+/// The commands whose work depends on the configuration, so that their help lists `--conf`.
+const CONFIGURED_COMMANDS: [&str; 4] = ["check", "convert", "dnssec", "publish"];
+
 // === impl Cli ===
 
 impl Cli {
+    /// Returns the definition of the command line. Every command accepts the server options, but
+    /// its help lists only those that it needs.
+    pub(crate) fn definition() -> clap::Command {
+        let root = Self::command();
+        let globals = root.get_arguments().filter(|arg| arg.is_global_set());
+        let globals: Vec<Arg> = globals.cloned().collect();
+        root.mut_subcommands(|command| {
+            if command.get_name() == "serve" {
+                return command;
+            }
+            let is_configured = CONFIGURED_COMMANDS.contains(&command.get_name());
+            // Clap does not propagate a global argument to a command that has its own copy.
+            command.args(globals.iter().map(|arg| {
+                let is_file = matches!(arg.get_id().as_str(), "conf" | "config");
+                let arg = arg.clone().help_heading("Configuration");
+                arg.hide(!(is_configured && is_file))
+            }))
+        })
+    }
+
     /// Reads the command line.
     ///
     /// # Errors
     ///
     /// clap's, which exits with 2 as CoreDNS does for an unknown flag.
     pub(crate) fn read(args: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
-        Self::try_parse_from(args.into_iter().map(two_dashes).filter_map(without_value))
+        let args = args.into_iter().map(two_dashes).filter_map(without_value);
+        Self::from_arg_matches(&Self::definition().try_get_matches_from(args)?)
     }
 }
 
@@ -479,6 +509,56 @@ mod tests {
             assert_eq!(options.port, Some(5354), "{args:?}");
             assert!(options.quiet, "{args:?}");
             assert_eq!(options.log_format, LogFormat::Text, "{args:?}");
+        }
+    }
+
+    #[test]
+    fn server_options_are_accepted_before_and_after_every_command() {
+        let flags = [
+            "-conf=F",
+            "-p=54",
+            "-pidfile=P",
+            "-user=U",
+            "-quiet",
+            "-log-format=text",
+        ];
+        for command in [
+            &["serve"][..],
+            &["check"],
+            &["status"],
+            &["version"],
+            &["dnssec", "ds", "example.org"],
+            &["publish", "confirm", "name"],
+        ] {
+            for args in [[command, &flags].concat(), [&flags, command].concat()] {
+                let options = read(&args).unwrap().options;
+                assert_eq!(options.conf.as_deref(), Some("F"), "{args:?}");
+                assert_eq!(options.port, Some(54), "{args:?}");
+                assert_eq!(options.pidfile, Some("P".into()), "{args:?}");
+                assert_eq!(options.user.as_deref(), Some("U"), "{args:?}");
+                assert!(options.quiet, "{args:?}");
+                assert_eq!(options.log_format, LogFormat::Text, "{args:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_help_of_a_command_lists_only_its_own_options() {
+        for (command, has_conf, has_pidfile) in [
+            (&["serve"][..], true, true),
+            (&["check"], true, false),
+            (&["dnssec", "ds"], true, false),
+            (&["explain"], false, false),
+            (&["import", "a-healthy-dns"], false, false),
+        ] {
+            for args in [
+                [command, &["--help"]].concat(),
+                [&["help"], command].concat(),
+            ] {
+                let help = read(&args).unwrap_err().to_string();
+                assert_eq!(help.contains("--conf"), has_conf, "{help}");
+                assert_eq!(help.contains("--pidfile"), has_pidfile, "{help}");
+            }
         }
     }
 

@@ -17,8 +17,8 @@ pub(crate) fn convert(options: &Options, file: Option<&str>) -> ExitCode {
             print_verbatim(converted.text.trim_end());
             match converted.comments {
                 0 => {}
-                1 => complain("1 comment is left out"),
-                count => complain(&format!("{count} comments are left out")),
+                1 => complain("1 comment was not converted"),
+                count => complain(&format!("{count} comments were not converted")),
             }
             ExitCode::SUCCESS
         }

@@ -121,12 +121,12 @@ pub(crate) fn path(name: &str, qtype: Option<&str>, below: bool) -> anyhow::Resu
 
 /// What the operator is shown: the JSON itself, or a sentence.
 pub(crate) fn show(document: String, json: bool) -> anyhow::Result<String> {
-    let Flushed { flushed, .. } =
-        serde_json::from_str(&document).context("the server does not say what it forgot")?;
+    let Flushed { flushed, .. } = serde_json::from_str(&document)
+        .context("cannot parse the server's response to the flush request")?;
     Ok(match flushed {
         _ if json => document,
-        1 => "1 entry forgotten".to_owned(),
-        _ => format!("{flushed} entries forgotten"),
+        1 => "1 cache entry removed".to_owned(),
+        _ => format!("{flushed} cache entries removed"),
     })
 }
 
@@ -135,16 +135,16 @@ fn read(query: &str) -> Result<Names, String> {
     let (mut name, mut qtype, mut below) = (None, None, None);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        let value = unescaped(value).ok_or_else(|| format!("{key}: cannot be unescaped"))?;
+        let value = unescaped(value).ok_or_else(|| format!("{key}: invalid percent-encoding"))?;
         let twice = match key {
             "name" => {
                 let read: Name = value.parse().map_err(|error| format!("name: {error}"))?;
                 name.replace(read).is_some()
             }
             "type" => {
-                let read: Rtype = value
-                    .parse()
-                    .map_err(|_| format!("type: {value:?} is none, such as A or TYPE65"))?;
+                let read: Rtype = value.parse().map_err(|_| {
+                    format!("type: {value:?} is not a record type such as A or TYPE65")
+                })?;
                 qtype.replace(read).is_some()
             }
             "below" => {
@@ -153,14 +153,20 @@ fn read(query: &str) -> Result<Names, String> {
                     .map_err(|_| format!("below: {value:?} is neither true nor false"))?;
                 below.replace(read).is_some()
             }
-            _ => return Err(format!("{key:?} is none of name, type and below")),
+            _ => {
+                return Err(format!(
+                    "unknown parameter {key:?} (valid: name, type, below)"
+                ));
+            }
         };
         if twice {
-            return Err(format!("{key} is there twice"));
+            return Err(format!("{key} is given twice"));
         }
     }
     Ok(Names {
-        name: name.ok_or("which name? Say name=NAME; with below=true, . is all names")?,
+        name: name.ok_or(
+            "the name is missing: pass name=NAME, or name=. with below=true for all names",
+        )?,
         qtype,
         below: below.unwrap_or(false),
     })
@@ -197,18 +203,18 @@ mod tests {
     #[test]
     fn a_query_that_cannot_be_meant_is_refused() {
         for (query, message) in [
-            ("", "which name?"),
-            ("below=true", "which name?"),
+            ("", "the name is missing"),
+            ("below=true", "the name is missing"),
             ("name=", "name: "),
             ("name=a..b", "name: "),
-            ("name=%zz", "name: cannot be unescaped"),
-            ("name=%4", "name: cannot be unescaped"),
-            ("name=%+4", "name: cannot be unescaped"),
-            ("name=%ff", "name: cannot be unescaped"),
-            ("name=a&name=b", "name is there twice"),
+            ("name=%zz", "name: invalid percent-encoding"),
+            ("name=%4", "name: invalid percent-encoding"),
+            ("name=%+4", "name: invalid percent-encoding"),
+            ("name=%ff", "name: invalid percent-encoding"),
+            ("name=a&name=b", "name is given twice"),
             ("name=a&type=NOPE", "type: \"NOPE\" is none"),
             ("name=a&below=1", "below: \"1\" is neither"),
-            ("name=a&bellow=true", "\"bellow\" is none of"),
+            ("name=a&bellow=true", "unknown parameter \"bellow\""),
         ] {
             let error = read(query).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");
@@ -237,8 +243,8 @@ mod tests {
     fn the_operator_is_told_how_many_entries_went() {
         let document =
             |flushed| format!(r#"{{"name":"a.","type":null,"below":false,"flushed":{flushed}}}"#);
-        assert_eq!(show(document(1), false).unwrap(), "1 entry forgotten");
-        assert_eq!(show(document(3), false).unwrap(), "3 entries forgotten");
+        assert_eq!(show(document(1), false).unwrap(), "1 cache entry removed");
+        assert_eq!(show(document(3), false).unwrap(), "3 cache entries removed");
         assert_eq!(show(document(3), true).unwrap(), document(3));
         assert!(show("OK".to_owned(), false).is_err());
         let answer = Caches::default().flush("name=a").unwrap();

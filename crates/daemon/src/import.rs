@@ -17,7 +17,7 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
     let zone = name(&flags.hosted_zone).context("--hosted-zone")?;
     let aliases = names(&flags.alias_zones).context("--alias-zones")?;
     let servers = names(&flags.ns).context("--ns")?;
-    ensure!(!servers.is_empty(), "--ns: name one server at least");
+    ensure!(!servers.is_empty(), "--ns: list at least one name server");
     ensure!(flags.test_timeout > 0, "--test-timeout: write 1 or more");
 
     let keys = std::iter::once(&zone)
@@ -53,8 +53,9 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
         default_port: None,
         env: &|_: &str| None,
     };
-    let loaded = portolan_config::load_corefile("Corefile", &text, &options)
-        .map_err(|errors| anyhow!("the flags give no valid Corefile:\n{text}\n{errors}"))?;
+    let loaded = portolan_config::load_corefile("Corefile", &text, &options).map_err(|errors| {
+        anyhow!("the flags translate to an invalid Corefile:\n{text}\n{errors}")
+    })?;
     for warning in &loaded.warnings {
         complain(&warning.to_string());
     }
@@ -114,7 +115,7 @@ impl HealthyFlags {
         for item in listed.context(r#"write a list of addresses, such as ["192.0.2.1"]"#)? {
             let address = item.as_str().and_then(|text| target(text.trim()));
             let address = address.with_context(|| {
-                format!("{item} is no address such as \"192.0.2.1\" and no usable host name")
+                format!("{item} is neither an address such as \"192.0.2.1\" nor a valid host name")
             })?;
             if !addresses.contains(&address) {
                 addresses.push(address);

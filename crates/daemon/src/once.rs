@@ -50,7 +50,7 @@ pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
 fn try_publish(options: &Options, args: &PublishArgs) -> anyhow::Result<Ending> {
     ensure!(
         args.action.is_none(),
-        "'confirm' asks a running server: leave out --once and --withdraw"
+        "'confirm' needs a running server: remove --once and --withdraw"
     );
     let loaded = Origin::find(options)?.load(options.port)?;
     let log = process::start_log(options, &loaded.config)?;
@@ -108,7 +108,7 @@ async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyho
     let worst =
         worst.context("the configuration has no 'publish': name the right one with --conf")?;
     if let Some(name) = unwanted.first() {
-        bail!("no publisher is asked to publish {name}: check --take-over and --publisher");
+        bail!("no publisher is configured to publish {name}: check --take-over and --publisher");
     }
     Ok(worst)
 }
@@ -127,7 +127,7 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
     ensure!(
         block.docker_cluster.iter().all(|it| !it.cluster.enabled),
         "--once would delete the names of the other members of the cluster: let the servers \
-         publish, with 'dry_run' for a trial"
+         publish, and use 'dry_run' to preview the changes"
     );
     let mut sources = Vec::new();
     for config in parts.directives.sources(block) {
@@ -140,7 +140,7 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
             drop(handle.is_ready().wait_for(|is| *is).await);
             ensure!(
                 *handle.is_complete().borrow(),
-                "Kubernetes has not listed every kind of 'resources': the log says why"
+                "Kubernetes has not listed every kind of 'resources': see the log for the cause"
             );
         }
         let loaded = tokio::time::timeout(PATIENCE, source.loaded()).await;
@@ -149,8 +149,8 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
             let listed = tokio::time::timeout(RETRY, is_complete.wait_for(|is| *is)).await;
             ensure!(
                 loaded.is_ok() && matches!(listed, Ok(Ok(_))),
-                "the engine has not listed its containers: check 'docker_socket'; with 'swarm', \
-                 it has to list services, tasks and nodes too"
+                "the container engine has not listed its containers: check 'docker_socket'; with \
+                 'swarm', it has to list services, tasks and nodes too"
             );
         }
         sources.push(source);
@@ -160,7 +160,10 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
         let mut is_gathered = gatherer.is_gathered();
         parts.publishers.gather([gatherer]);
         let gathered = tokio::time::timeout(RETRY, is_gathered.wait_for(|is| *is)).await;
-        gathered.context("a file is missing or cannot be read, or its names have no address: they would be deleted")??;
+        gathered.context(
+            "a file is missing or cannot be read, or its names have no address: stopping, because \
+             its records would be deleted",
+        )??;
     }
     let wishes = lead(&sources).and_then(Source::wishes).cloned();
     wishes.context("there is nothing to publish: the block has no 'docker-cluster'")

@@ -142,7 +142,7 @@ impl Parser {
             if self.copied > MAX_GROWTH * self.end {
                 let message = format!(
                     "the lists after 'in' make the condition more than {MAX_GROWTH} times as \
-                     long: put less before 'in'"
+                     long: shorten the expression before 'in'"
                 );
                 return Err(error(place, message));
             }
@@ -210,7 +210,8 @@ impl Parser {
     fn denied(&mut self, at: usize) -> Result<Value, ExpressionError> {
         let denied = self.deeper(at, Self::value)?;
         if !matches!(denied.value, Value::Condition(_)) {
-            let message = "'!' and 'not' are for what is true or false: write !(...) around it";
+            let message =
+                "'!' and 'not' apply only to a condition: write !(...) around the comparison";
             return Err(error(at, message));
         }
         let condition = Box::new(denied.condition()?);
@@ -236,8 +237,8 @@ impl Parser {
     fn fact(&mut self, name: &str, at: usize) -> Result<Value, ExpressionError> {
         if !FUNCTIONS.contains(&name) {
             let message = format!(
-                "'{name}' is not supported in conditions on queries, which have {}; a text needs \
-                 quotes: '{name}'",
+                "'{name}' is not supported in conditions on queries, which can use {}; a string \
+                 needs quotes: '{name}'",
                 FUNCTIONS.join(", ")
             );
             return Err(error(at, message));
@@ -250,7 +251,7 @@ impl Parser {
             return in_network(arguments, at).map(Value::Condition);
         }
         if let Some(argument) = arguments.first() {
-            return Err(error(argument.at, format!("{name}() has no arguments")));
+            return Err(error(argument.at, format!("{name}() takes no arguments")));
         }
         let text = |fact| Value::Text(Text::Fact(fact));
         let number = |fact| Value::Number(Number::Fact(fact));
@@ -279,7 +280,7 @@ impl Parser {
         read: impl FnOnce(&mut Self) -> Result<T, ExpressionError>,
     ) -> Result<T, ExpressionError> {
         if self.depth == MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} conditions within one another");
+            let message = format!("more than {MAX_DEPTH} nested conditions");
             return Err(error(at, message));
         }
         self.depth += 1;
@@ -369,7 +370,7 @@ impl Term {
             Value::Condition(condition) => Ok(condition),
             _ => Err(error(
                 self.at,
-                "this is neither true nor false: compare it with something",
+                "this value is not a condition: compare it with something",
             )),
         }
     }
@@ -378,7 +379,7 @@ impl Term {
     fn text(self) -> Result<Text, ExpressionError> {
         match self.value {
             Value::Text(text) => Ok(text),
-            _ => Err(error(self.at, "a text is expected here")),
+            _ => Err(error(self.at, "a string is expected here")),
         }
     }
 
@@ -386,7 +387,7 @@ impl Term {
     fn fixed(self) -> Result<String, ExpressionError> {
         match self.value {
             Value::Text(Text::Fixed(text)) => Ok(text),
-            _ => Err(error(self.at, "a text in quotes is expected here")),
+            _ => Err(error(self.at, "a quoted string is expected here")),
         }
     }
 }
@@ -445,14 +446,17 @@ fn relate(
             let same = Condition::Same(Box::new(one), Box::new(other));
             Ok(Condition::Not(Box::new(same)))
         }
-        _ => Err(error(at, "these two cannot be compared")),
+        _ => Err(error(
+            at,
+            "these two values have different types and cannot be compared",
+        )),
     }
 }
 
 /// The number that a text says.
 fn whole(text: &str, at: usize) -> Result<Number, ExpressionError> {
     let number = text.parse().map(Number::Fixed);
-    number.map_err(|_| error(at, format!("'{text}' is no number")))
+    number.map_err(|_| error(at, format!("'{text}' is not a valid number")))
 }
 
 /// What `incidr` says with these arguments.
@@ -469,7 +473,7 @@ fn in_network(arguments: Vec<Term>, at: usize) -> Result<Condition, ExpressionEr
     let place = range.at;
     let range = range.fixed()?;
     let network = parse_range(&range).ok_or_else(|| {
-        let message = format!("'{range}' is no range of addresses, such as '192.0.2.0/24'");
+        let message = format!("'{range}' is not an address range such as '192.0.2.0/24'");
         error(place, message)
     })?;
     Ok(Condition::InNetwork(end, network))

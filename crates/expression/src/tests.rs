@@ -103,18 +103,18 @@ fn a_mistake_has_its_place_and_a_remedy() {
         ("true &&", 7, "a condition is expected here"),
         ("true true", 5, "'true' is unexpected here"),
         ("metadata('x') == 'y'", 0, "'metadata' is not supported"),
-        ("type() == A", 10, "a text needs quotes: 'A'"),
+        ("type() == A", 10, "a string needs quotes: 'A'"),
         ("size() + 1 > 3", 7, "'+' is not supported"),
         ("type == 'A'", 0, "write type()"),
-        ("type('A')", 5, "type() has no arguments"),
-        ("type()", 0, "neither true nor false"),
-        ("!type() == 'A'", 0, "write !(...) around it"),
+        ("type('A')", 5, "type() takes no arguments"),
+        ("type()", 0, "is not a condition"),
+        ("!type() == 'A'", 0, "write !(...) around the comparison"),
         ("type() == 7", 7, "cannot be compared"),
-        ("port() < 'dns'", 9, "'dns' is no number"),
+        ("port() < 'dns'", 9, "'dns' is not a valid number"),
         ("type() in 'A'", 10, "a list is expected here"),
         ("type() not 'A'", 11, "'in', 'matches'"),
         ("name() matches '('", 15, "error parsing regexp"),
-        ("name() matches name()", 15, "a text in quotes is expected"),
+        ("name() matches name()", 15, "a quoted string is expected"),
         (
             "incidr('10.0.0.0/8', client_ip())",
             7,
@@ -125,10 +125,14 @@ fn a_mistake_has_its_place_and_a_remedy() {
             0,
             "write incidr(client_ip(), '192.0.2.0/24')",
         ),
-        ("incidr(client_ip(), '10.0.0')", 20, "'10.0.0' is no range"),
+        (
+            "incidr(client_ip(), '10.0.0')",
+            20,
+            "'10.0.0' is not an address range",
+        ),
         ("name() == 'x", 10, "never closed"),
         ("(true", 5, "')' is expected here"),
-        ("1.5 > 1", 0, "'1.5' is no number"),
+        ("1.5 > 1", 0, "'1.5' is not a valid number"),
         ("true & false", 5, "'&' is not supported"),
     ] {
         let error = Expression::parse(condition).expect_err(condition);
@@ -151,7 +155,7 @@ fn ranges_in_mapped_form_match_ipv4_clients() {
 fn depth_is_bounded_and_length_is_not() {
     for open in ["(", "!", "[", "not ", "incidr("] {
         let error = Expression::parse(&open.repeat(100_000)).unwrap_err();
-        assert!(error.what.contains("within one another"), "{error}");
+        assert!(error.what.contains("nested conditions"), "{error}");
     }
     let long = vec!["true"; 100_000].join(" && ");
     assert!(holds(&Expression::parse(&long).unwrap()));

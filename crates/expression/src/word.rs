@@ -116,8 +116,11 @@ impl Reader<'_> {
         digits.extend(std::iter::from_fn(|| self.take_if(is_part)));
         let number = digits.replace('_', "").parse();
         number.map(Kind::Number).map_err(|_| {
-            let remedy = "numbers are whole, and a text needs quotes";
-            error(at, format!("'{digits}' is no number: {remedy}: '...'"))
+            let remedy = "numbers must be integers, and a string needs quotes";
+            error(
+                at,
+                format!("'{digits}' is not a valid number: {remedy}: '...'"),
+            )
         })
     }
 

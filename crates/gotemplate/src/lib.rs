@@ -66,7 +66,7 @@ pub enum Fault {
     #[error("a quote is not closed")]
     OpenQuote,
     /// Single quotes enclose a number in Go.
-    #[error("single quotes do not enclose a text, double quotes and backticks do")]
+    #[error("a string needs double quotes or backticks, not single quotes")]
     SingleQuote,
     /// No action has this character.
     #[error("unexpected character {0:?}")]
@@ -78,13 +78,13 @@ pub enum Fault {
     #[error("'{{{{ end }}}}' is missing")]
     NoEnd,
     /// Nothing is open.
-    #[error("'{{{{ {0} }}}}' belongs to nothing")]
+    #[error("'{{{{ {0} }}}}' has no matching opening action")]
     Stray(&'static str),
     /// Blocks, groups or templates are too deep in one another.
-    #[error("more than {MAX_DEPTH} blocks or parentheses within one another")]
+    #[error("more than {MAX_DEPTH} nested blocks or parentheses")]
     TooDeep,
     /// It would never end, or fill the memory.
-    #[error("the text becomes longer than {} MiB, or takes too long", MAX_OUTPUT >> 20)]
+    #[error("the template's output is longer than {} MiB, or takes too long to render", MAX_OUTPUT >> 20)]
     TooMuch,
 }
 

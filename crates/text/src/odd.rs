@@ -5,15 +5,15 @@ use crate::is_quote;
 /// What a line has that no file of this kind means, and what to do about it.
 pub fn oddity(line: &str) -> Option<&'static str> {
     if line.trim_start().starts_with("```") {
-        return Some("a fence of Markdown: leave the line out");
+        return Some("this line is a Markdown code fence: remove it");
     }
     line.chars().find_map(|c| match c {
         '"' | '\'' => None,
         _ if is_quote(c) => {
-            Some("there is a typographic quote in this line: write an ordinary one")
+            Some("there is a typographic quote in this line: replace it with a plain ASCII quote")
         }
         _ if c.is_whitespace() && !c.is_ascii() => {
-            Some("there is a no-break space in this line: write an ordinary one")
+            Some("there is a no-break space in this line: replace it with a plain space")
         }
         _ => None,
     })

@@ -74,7 +74,7 @@ impl std::fmt::Display for SelectorError {
         let Self(part) = self;
         write!(
             f,
-            "'{part}' is no condition on a label (k, !k, k=v, k!=v, k in (a,b), k notin (a,b))"
+            "'{part}' is not a valid label selector (k, !k, k=v, k!=v, k in (a,b), k notin (a,b))"
         )
     }
 }
@@ -186,6 +186,9 @@ mod tests {
             assert!(text.parse::<Selector>().is_err(), "{text}");
         }
         let error = "a=b, c d".parse::<Selector>().unwrap_err().to_string();
-        assert!(error.starts_with("'c d' is no condition"), "{error}");
+        assert!(
+            error.starts_with("'c d' is not a valid label selector"),
+            "{error}"
+        );
     }
 }

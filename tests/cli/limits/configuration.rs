@@ -57,7 +57,7 @@ pub(super) const CASES: &[Case] = &[
     }),
     (
         "nesting of a view condition",
-        "more than 64 conditions",
+        "more than 64 nested conditions",
         || view(&"(".repeat(65)),
     ),
     (
@@ -81,23 +81,27 @@ pub(super) const CASES: &[Case] = &[
             numbered(10_001, "z@.example {\nhosts /dev/null\n}\n"),
         )]
     }),
-    ("nesting of a template", "more than 64 blocks", || {
-        let answer = format!("{{{{{}1{}}}}}", "(".repeat(70), ")".repeat(70));
-        block(&format!("template IN TXT {{\nanswer \"{answer}\"\n}}"))
-    }),
+    (
+        "nesting of a template",
+        "more than 64 nested blocks",
+        || {
+            let answer = format!("{{{{{}1{}}}}}", "(".repeat(70), ")".repeat(70));
+            block(&format!("template IN TXT {{\nanswer \"{answer}\"\n}}"))
+        },
+    ),
     ("a pattern of errors", "longer than 10000", || {
         block(&format!(
             "errors {{\nconsolidate 1s {}\n}}",
             "a".repeat(10_001)
         ))
     }),
-    ("targets of one pool", "may have 128 targets", || {
+    ("targets of one pool", "at most 128 targets", || {
         block(&numbered(1, &pool(129)))
     }),
-    ("targets of all pools", "may have 10000 targets", || {
+    ("targets of all pools", "at most 10000 targets", || {
         block(&numbered(101, &pool(100)))
     }),
-    ("checks of one pool", "may have 8 checks", || {
+    ("checks of one pool", "at most 8 checks", || {
         block(&format!(
             "pool a.example {{\ntarget 192.0.2.1\n{}}}",
             numbered(9, "check tcp @\n")

@@ -81,7 +81,8 @@ fn word(token: &Token) -> Result<String, ConfigError> {
     }
     // A backslash before a quote is always taken for its escape.
     if text.ends_with('\\') || text.contains("\\\"") {
-        let message = format!("a Corefile cannot have this in quotes, which it needs: {text}");
+        let message =
+            format!("this value needs quotes, but cannot be quoted in a Corefile: {text}");
         return Err(ConfigError::parsing(&token.position, message));
     }
     Ok(format!("\"{}\"", text.replace('"', "\\\"")))

@@ -86,7 +86,7 @@ impl<'a> Group<'a> {
                 None => ("", &self.block.position),
             };
             let several = self.split_by_value();
-            let remedy = several.unwrap_or_else(|| "it has no form there".to_owned());
+            let remedy = several.unwrap_or_else(|| "TOML has no equivalent for it".to_owned());
             ConfigError::parsing(
                 place,
                 format!("'{name}' cannot be written in TOML: {remedy}"),
@@ -175,7 +175,7 @@ impl<'a> Group<'a> {
         let word = words.find(|word| table::stands_for_several(word, self.options.env))?;
         let (text, place) = (&word.text, &word.position);
         Some(format!(
-            "{text} at {place} stands for several words; write them out"
+            "{text} at {place} expands to several words; replace the reference with its value"
         ))
     }
 }

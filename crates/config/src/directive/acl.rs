@@ -65,7 +65,7 @@ pub enum AclAction {
 
 /// What it does for queries.
 pub(crate) fn note(rule: &Acl) -> String {
-    format!("may refuse names within {}", list(&rule.zones))
+    format!("may refuse queries for names within {}", list(&rule.zones))
 }
 
 /// Reads the occurrences of `acl`.

@@ -10,7 +10,7 @@ pub(crate) const FORM: Form = Form::new("any");
 
 /// What it does for queries.
 pub(crate) fn note((): &()) -> String {
-    "answers questions of type ANY with one small record".to_owned()
+    "answers queries of type ANY with one small record".to_owned()
 }
 
 /// Reads the occurrences of `any`.

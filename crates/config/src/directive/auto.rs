@@ -128,11 +128,11 @@ fn warn_about_template(scope: &mut Scope<'_>, template: &Token, groups: usize) {
         Some(number) if number < groups => return,
         Some(number) => format!(
             "the expression has no group {number}, so {{{number}}} is empty: put '(' and ')' \
-             around the part that is meant"
+             around the part to capture"
         ),
         None => format!(
-            "'{}' is the same for each file, so only one file is served: write {{1}} for what \
-             the first group finds",
+            "'{}' is the same for each file, so only one file is served: write {{1}} for the text \
+             that the first group captures",
             template.text
         ),
     };

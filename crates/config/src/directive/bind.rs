@@ -109,7 +109,8 @@ fn target(words: &Words<'_>, token: &Token) -> Result<BindTarget, ConfigError> {
         let mut message = format!("not a valid IP address or interface name: {text:?}");
         if let Some((host, port)) = with_port(text) {
             message.push_str(&format!(
-                " (write {host}: the port belongs to the key of the block, as in '.:{port}')"
+                " (write {host}: the port goes after the zone of the server block, as in \
+                 '.:{port}')"
             ));
         }
         return Err(words.error_at(token, message));

@@ -13,7 +13,7 @@ pub(crate) const FORM: Form = Form::new("bufsize [OCTETS]").arguments(&[Part::wo
 
 /// What it does for queries.
 pub(crate) fn note(octets: &u16) -> String {
-    format!("responses over UDP have {octets} octets at most")
+    format!("limits UDP responses to {octets} bytes")
 }
 
 /// Reads the occurrences of `bufsize`.

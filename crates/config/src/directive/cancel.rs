@@ -15,7 +15,7 @@ pub(crate) const FORM: Form = Form::new("cancel [DURATION]").arguments(&[Part::w
 
 /// What it does for queries.
 pub(crate) fn note(after: &Duration) -> String {
-    format!("gives up after {after:?}")
+    format!("cancels a query after {after:?}")
 }
 
 /// Reads the occurrences of `cancel`.

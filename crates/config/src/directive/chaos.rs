@@ -25,7 +25,7 @@ pub struct Chaos {
 
 /// What it does for queries.
 pub(crate) fn note(_: &Chaos) -> String {
-    "answers version.bind and the like in class CH".to_owned()
+    "answers CHAOS class queries such as version.bind".to_owned()
 }
 
 /// Reads the occurrences of `chaos`.

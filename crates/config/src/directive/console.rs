@@ -113,11 +113,13 @@ fn read_token(path: &Path) -> Result<ConsoleToken, String> {
     let length = token.len();
     // It is sent as a word of a line.
     if !token.iter().all(u8::is_ascii_graphic) {
-        return Err(format!("more than one word of ASCII: {REMEDY}"));
+        return Err(format!(
+            "the token must be a single word of ASCII characters: {REMEDY}"
+        ));
     }
     if length < MIN_LENGTH {
         return Err(format!(
-            "{length} octets long, must be at least {MIN_LENGTH}: {REMEDY}"
+            "the token is {length} bytes long, must be at least {MIN_LENGTH}: {REMEDY}"
         ));
     }
     Ok(ConsoleToken(token.into()))
@@ -136,4 +138,4 @@ const OFF: &str = "off";
 const MIN_LENGTH: usize = 32;
 
 /// How to have a token.
-const REMEDY: &str = "write one with 'openssl rand -hex 32'";
+const REMEDY: &str = "generate one with 'openssl rand -hex 32'";

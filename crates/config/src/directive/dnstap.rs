@@ -160,11 +160,12 @@ fn read_endpoint(text: &str, scope: &Scope<'_>) -> Result<DnstapEndpoint, String
         ("tcp", rest) => address(rest).map(DnstapEndpoint::Tcp),
         ("tls", rest) => address(rest).map(DnstapEndpoint::Tls),
         _ => Err(format!(
-            "'{text}' is no endpoint: unix://PATH, tcp://HOST:PORT, tls://HOST:PORT or file://PATH"
+            "'{text}' is not a valid endpoint: use unix://PATH, tcp://HOST:PORT, tls://HOST:PORT \
+             or file://PATH"
         )),
     }
 }
 
 /// What is said of CoreDNS's properties about TLS.
-const VERIFIED: &str = "this line is ignored: the collector is always verified with the system's CA \
-                        certificates; name a private authority in SSL_CERT_FILE";
+const VERIFIED: &str = "this line is ignored: the collector is always verified with the system's CA certificates; \
+     set SSL_CERT_FILE to use a private CA";

@@ -294,8 +294,9 @@ pub(crate) fn setup(
         fallthrough::unsupported(scope, unsupported.as_ref(), docker.fallthrough.as_ref());
     docker.healthy_only = healthy_only.is_some();
     if let Some(token) = healthy_only.filter(|_| docker.keeps_stopped) {
-        let message = "healthy_only takes names from containers that are not well, and linger \
-                       until-removed leaves them to those that have stopped: remove one of them";
+        let message = "healthy_only removes the names of unhealthy containers, which conflicts \
+                       with linger until-removed, which keeps the names of stopped containers: \
+                       remove one of them";
         scope.error_at(&token, message);
     }
     if docker.labels.is_empty() {
@@ -404,7 +405,7 @@ pub(crate) fn read_ttl(words: &mut Words<'_>) -> Result<u32, ConfigError> {
     let token = words.expect()?;
     parse_ttl(&token.text).ok_or_else(|| {
         words.error(format!(
-            "invalid ttl: {} (seconds, 0..={MAX_TTL})",
+            "invalid ttl: {} (seconds, 0 to {MAX_TTL})",
             token.text
         ))
     })

@@ -32,7 +32,7 @@ pub struct Erratic {
 
 /// What it does for queries.
 pub(crate) fn note(_: &Erratic) -> String {
-    "answers badly, for tests".to_owned()
+    "drops, truncates or delays responses, for testing".to_owned()
 }
 
 /// Reads the occurrences of `erratic`.

@@ -135,8 +135,8 @@ fn read_consolidate(
                 return Err(words.error_at(
                     option,
                     format!(
-                        "unknown option in consolidate: {other} \
-                         (a pattern with spaces stands in quotes)"
+                        "unknown option in consolidate: {other} (quote a pattern that contains \
+                         spaces)"
                     ),
                 ));
             }

@@ -254,7 +254,7 @@ fn read_from(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Name, Confi
         scope.sink.warn(
             &token.position,
             format!(
-                "'{}' stands for several reverse zones: only the first, {first}, is forwarded",
+                "'{}' covers several reverse zones: only the first, {first}, is forwarded",
                 token.text
             ),
         );
@@ -284,7 +284,10 @@ fn read_upstreams(
         return Err(words.error("no valid upstream addresses found"));
     }
     if count > MAX_UPSTREAMS {
-        return Err(words.error(format!("more than {MAX_UPSTREAMS} TOs configured: {count}")));
+        return Err(words.error(format!(
+            "more than {MAX_UPSTREAMS} TOs configured: {count} (a 'forward' directive can have at \
+             most {MAX_UPSTREAMS} upstreams)"
+        )));
     }
     Ok(())
 }

@@ -218,7 +218,7 @@ fn read_property(
         _ if hosts.fallthrough.is_none() => read_line(words, scope, hosts),
         text if is_address(text) => {
             return Err(words.error(format!(
-                "unknown property '{text}' (a line of a hosts file: put it before 'fallthrough')"
+                "unknown property '{text}' (if this is a hosts entry, put it before 'fallthrough')"
             )));
         }
         _ => return Err(words.unknown_property()),
@@ -242,15 +242,15 @@ fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
             first,
             Extent::Part,
             format!(
-                "'{}' is neither an address nor a property of hosts{suggestion}: \
-                 the line is left out",
+                "'{}' is neither an address nor a property of hosts{suggestion}: the line is \
+                 ignored",
                 first.text
             ),
         );
         return;
     }
     if rest.is_empty() {
-        let message = format!("'{}' has no name: the line is left out", first.text);
+        let message = format!("'{}' has no host name: the line is ignored", first.text);
         scope.warn_ignored(first, Extent::Part, message);
         return;
     }
@@ -275,7 +275,7 @@ fn read_ttl(words: &mut Words<'_>) -> Result<u32, ConfigError> {
     u32::try_from(ttl)
         .ok()
         .filter(|ttl| (1..=65535).contains(ttl))
-        .ok_or_else(|| words.error(format!("ttl provided is invalid: {ttl} (1..=65535)")))
+        .ok_or_else(|| words.error(format!("ttl provided is invalid: {ttl} (1 to 65535)")))
 }
 
 /// Reads `DURATION`; zero for never.

@@ -235,7 +235,8 @@ fn read_kinds(
             Some(kind) => kinds.push(kind),
             None if word == "VirtualServer" => scope.sink.warn(
                 &token.position,
-                "'VirtualServer' is not read: give its names an Ingress or a DNSEndpoint",
+                "'VirtualServer' is not supported: create an Ingress or a DNSEndpoint for its \
+                 names",
             ),
             None => {
                 let nearest = suggestion(word, KINDS);

@@ -50,7 +50,7 @@ pub enum LoadBalancePolicy {
 
 /// What it does for queries.
 pub(crate) fn note(_: &LoadBalance) -> String {
-    "orders the addresses of an answer".to_owned()
+    "reorders the addresses in each answer".to_owned()
 }
 
 /// Reads the occurrences of `loadbalance`.

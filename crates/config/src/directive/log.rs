@@ -125,8 +125,10 @@ fn warn_about_names(names: &[Token], scope: &mut Scope<'_>) {
     for token in names {
         let text = token.text.as_str();
         if STREAMS.contains(&text) {
-            let message =
-                format!("'{text}' is taken for a name: nothing else is logged; write 'log'");
+            let message = format!(
+                "'{text}' is read as a domain name, so no other name is logged; write 'log' \
+                     to log all queries"
+            );
             scope.sink.warn(&token.position, message);
             continue;
         }
@@ -136,7 +138,7 @@ fn warn_about_names(names: &[Token], scope: &mut Scope<'_>) {
             zones.any(|zone| name.is_within(zone) || zone.is_within(name))
         };
         if !logged.is_empty() && !logged.iter().any(meets) {
-            let message = format!("no query for '{text}' comes to this block: nothing is logged");
+            let message = format!("no query for '{text}' reaches this block: nothing is logged");
             scope.sink.warn(&token.position, message);
         }
     }
@@ -153,7 +155,7 @@ fn read_format(words: &[Token], scope: &mut Scope<'_>) -> String {
         if !placeholder.starts_with('/') && !PLACEHOLDERS.contains(&placeholder) {
             scope.sink.warn(
                 &first.position,
-                format!("'{{{placeholder}}}' is no placeholder: it is logged as it stands"),
+                format!("'{{{placeholder}}}' is not a known placeholder: it is logged literally"),
             );
         }
     }

@@ -84,7 +84,7 @@ fn octets(words: &mut Words<'_>) -> Result<u32, ConfigError> {
         .filter(|octets| (MIN_BUFFER..=MAX_BUFFER).contains(octets))
         .ok_or_else(|| {
             words.error(format!(
-                "{property} must be {MIN_BUFFER} to {MAX_BUFFER} octets: {number}"
+                "{property} must be {MIN_BUFFER} to {MAX_BUFFER} bytes: {number}"
             ))
         })
 }

@@ -11,8 +11,8 @@ pub(crate) const FORM: Form = Form::new("nsid [NAME]").arguments(&[Part::words("
 
 /// What it does for queries.
 pub(crate) fn note(name: &Option<String>) -> String {
-    let name = name.as_deref().unwrap_or("the name of the host");
-    format!("tells clients who ask that this is {name}")
+    let name = name.as_deref().unwrap_or("the host name");
+    format!("returns {name} as the server identifier (NSID) on request")
 }
 
 /// Reads the occurrences of `nsid`. `None` is the name of the host.

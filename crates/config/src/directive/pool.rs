@@ -82,7 +82,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
                     if let Some(first) = places.insert(name.clone(), &token.position) {
                         scope.error_at(
                             token,
-                            format!("{name} is in the pool at {first} already: leave one out"),
+                            format!("{name} is in the pool at {first} already: remove one of them"),
                         );
                     }
                     names.push(name);
@@ -112,7 +112,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             idle.retain(|(_, property)| property != "interval" || !draft.pool.has_hosts());
             for (position, property) in idle {
                 let message = format!(
-                    "'{property}' without 'check': no target is ever found down; add one, such as 'check tcp 80'"
+                    "'{property}' without 'check': targets are never detected as down; add a \
+                     check, such as 'check tcp 80'"
                 );
                 scope.sink.warn(&position, message);
             }
@@ -202,13 +203,16 @@ impl Draft {
             if listed.iter().any(|it| it.source == source) {
                 return Err(words.error_at(
                     token,
-                    format!("{} is in this pool already: leave one out", token.text),
+                    format!(
+                        "{} is in this pool already: remove the duplicate",
+                        token.text
+                    ),
                 ));
             }
             if listed.len() >= MAX_POOL_TARGETS.into() {
                 return Err(words.error_at(
                     token,
-                    format!("a pool may have {MAX_POOL_TARGETS} targets: leave some out"),
+                    format!("a pool may have at most {MAX_POOL_TARGETS} targets: remove some"),
                 ));
             }
             insert(
@@ -228,7 +232,7 @@ impl Draft {
     fn read_check(&mut self, words: &mut Words<'_>) -> Result<(), ConfigError> {
         if self.pool.checks.len() >= MAX_CHECKS {
             return Err(words.error(format!(
-                "a pool may have {MAX_CHECKS} checks: leave some out"
+                "a pool may have at most {MAX_CHECKS} checks: remove some"
             )));
         }
         let tokens = words.some()?;
@@ -237,7 +241,7 @@ impl Draft {
             && let Some((kind @ ("tcp" | "http" | "https" | "dns"), rest)) =
                 first.text.split_once(':')
         {
-            let message = format!("write a space for the colon: 'check {kind} {rest}'");
+            let message = format!("write a space instead of the colon: 'check {kind} {rest}'");
             return Err(words.error_at(first, message));
         }
         let name = self.pool.names.first().cloned().unwrap_or_else(Name::root);
@@ -262,7 +266,7 @@ impl Draft {
             return Err("the pool has no target: write 'target ADDRESS' into its braces");
         }
         if pool.capacity() < pool.min_up.into() {
-            return Err("min_up is more than the pool has targets: lower it");
+            return Err("min_up is greater than the number of targets in the pool: lower it");
         }
         pool.timing = pool.timing.with_timeout(self.timeout)?;
         Ok(pool)
@@ -278,7 +282,7 @@ pub(super) fn read_number(words: &mut Words<'_>, most: u8) -> Result<u8, ConfigE
         .filter(|number| (1..=most).contains(number));
     number.ok_or_else(|| {
         words.error(format!(
-            "'{text}': write a number from 1 to {most} behind {what}"
+            "'{text}': write a number from 1 to {most} after {what}"
         ))
     })
 }
@@ -304,7 +308,8 @@ fn name_of(text: &str, zones: &[Name]) -> Result<Name, String> {
         .map_err(|error| format!("'{text}': {error}"))?;
     if !zones.iter().any(|zone| name.is_within(zone)) {
         return Err(format!(
-            "queries for {name} do not come here: write the whole name, within a zone of the block"
+            "queries for {name} do not reach this server block: write the full name, within one \
+             of the block's zones"
         ));
     }
     Ok(name)

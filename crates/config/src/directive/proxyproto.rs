@@ -86,12 +86,13 @@ fn read_policy(words: &mut Words<'_>) -> Result<ProxyPolicy, ConfigError> {
 }
 
 /// What is said where everybody is believed.
-const ANYBODY: &str = "with 'default use' anybody can claim any address, and has its rights: \
-                       leave it out unless only proxies reach this port";
+const ANYBODY: &str = "with 'default use', any client can claim any source address and gain its access rights: \
+     remove it unless only proxies can reach this port";
 
 /// What is said where no proxy is named.
-const NO_ALLOW: &str = "every host of a private network may say who its client is: write 'allow \
-                        RANGE' with the addresses of the proxies";
+const NO_ALLOW: &str = "any host on a private network can claim to be a proxy and forge the client address: write \
+     'allow RANGE' with the addresses of the proxies";
 
 /// What is said of a property of CoreDNS's.
-const NO_TRACKING: &str = "udp_session_tracking is not supported: leave it out, and have the proxy send a header in each datagram";
+const NO_TRACKING: &str = "udp_session_tracking is not supported: remove it, and have the proxy send a header in each \
+     datagram";

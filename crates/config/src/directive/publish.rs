@@ -174,8 +174,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         let addresses = provider::read_addresses(&mut arguments, &mut publish);
         scope.sink.keep(addresses);
         if !pending.has_owner {
-            let message = "no owner: write 'owner NAME' into the braces, a name that nobody else \
-                           has in these zones";
+            let message = "no owner: write 'owner NAME' into the braces, with a name that no other \
+                 publisher uses in these zones";
             scope.error_at(&directive.name, message);
         }
         if !pending.has_zone && provider == PublishProvider::Rfc2136 {
@@ -283,7 +283,7 @@ fn read_property(
             let max = read_within(words, "backoff", values::BACKOFF)?;
             if max < base {
                 return Err(words.error(
-                    "the longest wait is shorter than the first: write 'backoff BASE MAX'",
+                    "the maximum delay is shorter than the base delay: write 'backoff BASE MAX'",
                 ));
             }
             publish.backoff = (base, max);

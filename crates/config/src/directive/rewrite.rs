@@ -106,7 +106,7 @@ pub enum AnswerRule {
 
 /// What it does for queries.
 pub(crate) fn note(_: &Rewrite) -> String {
-    "changes questions and their answers".to_owned()
+    "rewrites queries and responses".to_owned()
 }
 
 /// Reads the occurrences of `rewrite`.

@@ -81,8 +81,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
                     words.rest();
                 }
                 "catalog" => {
-                    let message = "catalog zones are not supported yet: name the zones behind \
-                                   'secondary'";
+                    let message =
+                        "catalog zones are not supported yet: list the zones after 'secondary'";
                     return Err(words.error(message));
                 }
                 _ => return Err(words.unknown_property()),

@@ -154,7 +154,7 @@ fn read_property(
         }
         "var" | "expr" => {
             let message = format!(
-                "'{}' is not supported: write it into the records",
+                "'{}' is not supported: put the value directly in the records",
                 words.current().text
             );
             return Err(words.error(message));
@@ -176,7 +176,7 @@ fn check_record(
 ) -> Result<(), ConfigError> {
     if !token.text.trim().contains(char::is_whitespace) {
         let message = format!(
-            "'{}' is no record: put the whole record into quotes",
+            "'{}' is not a complete record: put the whole record into quotes",
             token.text
         );
         // An action may still render a whole record.

@@ -83,7 +83,7 @@ fn read_queries(words: &mut Words<'_>) -> Result<Option<NonZeroU32>, ConfigError
     let queries = u32::try_from(number).ok().and_then(NonZeroU32::new);
     let queries = queries.ok_or_else(|| {
         words.error(format!(
-            "maxtcpqueries needs a number above zero, or -1 for any: {number}"
+            "maxtcpqueries needs a number above zero, or -1 for no limit: {number}"
         ))
     })?;
     Ok(Some(queries))

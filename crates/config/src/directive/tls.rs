@@ -144,8 +144,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             .warn(&directive.name.position, ANY_CLIENT.to_owned());
     }
     if tls.client_auth == ClientAuth::No && tls.authorities.is_some() {
-        let message = "no client is asked for a certificate: write 'client_auth \
-                       require_and_verify', or name no authorities";
+        let message = "client certificates are not requested: write 'client_auth \
+                       require_and_verify', or remove the CA file";
         scope
             .sink
             .warn(&directive.name.position, message.to_owned());
@@ -188,8 +188,8 @@ fn read_property(
         "keylog" => {
             let file = words.expect()?;
             tls.keylog = Some(path(file));
-            let message =
-                "whoever reads this file can decrypt all queries: remove keylog after debugging";
+            let message = "any user who can read this file can decrypt all queries: remove keylog \
+                           after debugging";
             scope.sink.warn(&file.position, message.to_owned());
         }
         "acme" | "email" | "ca" | "storage" | "ca_root" | "resolver" => {
@@ -219,7 +219,9 @@ fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
         let text = &token.text;
         words.error_at(
             token,
-            format!("'{text}' is no {what}: write 'designated dns.example.org 192.0.2.10'"),
+            format!(
+                "'{text}' is not a valid {what}: write 'designated dns.example.org 192.0.2.10'"
+            ),
         )
     };
     let name = rest.first().map(|token| {
@@ -229,7 +231,7 @@ fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
         };
         let name = Name::from_ascii_or_idn(&token.text).ok().filter(is_fit);
         let name = name.filter(|_| token.text.parse::<IpAddr>().is_err());
-        name.ok_or_else(|| wrong(token, "name of a server"))
+        name.ok_or_else(|| wrong(token, "server name"))
     });
     let address = |token: &Token| token.text.parse().map_err(|_| wrong(token, "address"));
     Ok(Designated {
@@ -256,8 +258,8 @@ fn read_client_auth(
             Ok(ClientAuth::No)
         }
         "require" => Err(words.error(format!(
-            "client_auth {} takes certificates that nobody vouches for: write verify_if_given \
-             or require_and_verify",
+            "client_auth {} accepts certificates without verifying them: write verify_if_given or \
+             require_and_verify",
             token.text
         ))),
         other => Err(words.error(format!(
@@ -267,14 +269,14 @@ fn read_client_auth(
 }
 
 /// How it is written, for a person.
-pub(crate) const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, or 'tls self' for clients that \
-                     check no certificate, or 'traefik FILE' or 'caddy DIRECTORY' into the braces \
-                     of 'tls', or 'tls off' behind a proxy that ends TLS";
+pub(crate) const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, 'tls self' for clients that do not verify \
+     certificates, 'traefik FILE' or 'caddy DIRECTORY' in the braces of 'tls', or 'tls off' \
+     behind a proxy that terminates TLS";
 
 /// What is said where the authorities of the system vouch for clients.
-const ANY_CLIENT: &str = "client_auth lets in whoever has a certificate of a public authority: \
-                          write 'client_ca FILE' with your own";
+const ANY_CLIENT: &str = "client_auth admits any client with a certificate from a public CA: write 'client_ca FILE' \
+     with your own CA";
 
 /// What is said of CoreDNS's properties for ACME.
-const NO_ACME: &str = "this server obtains no certificates, it follows those of others: write \
-                       'traefik FILE', 'caddy DIRECTORY' or 'file CERTIFICATE KEY'";
+const NO_ACME: &str = "this server does not obtain certificates itself, but reads those of other programs: write \
+     'traefik FILE', 'caddy DIRECTORY' or 'file CERTIFICATE KEY'";

@@ -63,7 +63,10 @@ pub enum TransferClients {
 
 /// What it does for queries.
 pub(crate) fn note(transfer: &Transfer) -> String {
-    format!("hands over the zones within {}", list(&transfer.zones))
+    format!(
+        "serves zone transfers for zones within {}",
+        list(&transfer.zones)
+    )
 }
 
 /// Reads the occurrences of `transfer`.
@@ -91,7 +94,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
                     let token = words.expect()?;
                     let address = token.text.parse();
                     let address = address.map_err(|_| {
-                        words.error_at(token, format!("'{}' is no IP address", token.text))
+                        words.error_at(token, format!("'{}' is not an IP address", token.text))
                     })?;
                     transfer.source = Some(address);
                     words.end()?;
@@ -101,7 +104,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             Ok(())
         });
         if !is_told {
-            let message = "nobody gets the zones: write 'to ADDRESS' into the braces, or 'to *'";
+            let message = "no secondary is allowed to transfer the zones: write 'to ADDRESS' into \
+                           the braces, or 'to *'";
             scope.error_at(&directive.name, message);
         }
         transfers.push(Located::new(transfer, &directive.name.position));
@@ -127,7 +131,8 @@ pub(crate) fn with_keys<T>(
             continue;
         }
         let Some(name) = tokens.next().filter(|_| without_key < found.len()) else {
-            let message = "a key has a name and stands behind addresses: write 'ADDRESS key NAME'";
+            let message =
+                "'key' must follow the addresses and needs a key name: write 'ADDRESS key NAME'";
             return Err(words.error_at(token, message));
         };
         let key = Name::from_ascii_or_idn(&name.text);
@@ -161,7 +166,8 @@ pub(crate) fn server(words: &Words<'_>, token: &Token) -> Result<SocketAddr, Con
     let alone = alone.map(|address: IpAddr| SocketAddr::new(address, DEFAULT_PORT));
     let canonical = |it: SocketAddr| SocketAddr::new(it.ip().to_canonical(), it.port());
     alone.or_else(with_port).map(canonical).ok_or_else(|| {
-        let message = format!("'{text}' is no IP address (as in 192.0.2.53 or [2001:db8::1]:5300)");
+        let message =
+            format!("'{text}' is not an IP address (as in 192.0.2.53 or [2001:db8::1]:5300)");
         words.error_at(token, message)
     })
 }

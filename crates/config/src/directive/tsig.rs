@@ -76,10 +76,10 @@ pub(crate) fn note(tsig: &Tsig) -> String {
         (Required::Only(types), Required::Only(opcodes))
             if types.is_empty() && opcodes.is_empty() =>
         {
-            "verifies those that are signed"
+            "verifies TSIG-signed messages"
         }
-        (Required::All, _) => "refuses what is not signed",
-        _ => "refuses some that are not signed",
+        (Required::All, _) => "refuses messages without a TSIG signature",
+        _ => "requires a TSIG signature for some query types or opcodes",
     };
     format!("{what}, within {}", list(&tsig.zones))
 }
@@ -147,8 +147,8 @@ fn read_secret(words: &mut Words<'_>) -> Result<Located<Key>, ConfigError> {
     let algorithm = algorithm.transpose()?.unwrap_or_default();
     let key = name_of(&name.text).zip(decode(&secret.text));
     let Some((name, octets)) = key else {
-        let message = "the name of the key is no name, or its secret is not in base 64: write \
-                       'secret NAME SECRET' as tsig-keygen prints them";
+        let message = "the key name is not a valid domain name, or its secret is not valid \
+                       base64: write 'secret NAME SECRET' as tsig-keygen prints them";
         return Err(words.error_at(name, message));
     };
     Ok(Located::new(

@@ -29,8 +29,11 @@ pub struct View {
 /// What it does for queries.
 pub(crate) fn note(view: &View) -> String {
     match &*view.conditions {
-        [] => "takes every query".to_owned(),
-        conditions => format!("takes queries with {}", conditions.join(" && ")),
+        [] => "selects this block for every query".to_owned(),
+        conditions => format!(
+            "selects this block for queries with {}",
+            conditions.join(" && ")
+        ),
     }
 }
 

@@ -59,7 +59,11 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     });
     let count = wan.settings.servers.len() + usize::from(wan.settings.interface.is_some());
     if is_sound && count == 0 {
-        scope.error_at(&directive.name, "nobody is asked by default: write 'stun HOST', 'http URL' or 'interface NAME' into the braces");
+        scope.error_at(
+            &directive.name,
+            "there is no default server for finding the public address: write 'stun HOST', 'http \
+             URL' or 'interface NAME' into the braces",
+        );
     } else if is_sound && wan.settings.quorum > Some(count) {
         scope.error_at(
             &directive.name,
@@ -97,7 +101,7 @@ fn read_property(words: &mut Words<'_>, wan: &mut WanAddress) -> Result<(), Conf
             }
             if suffix.to_bits().leading_zeros() < settings.prefix.into() {
                 return Err(words.error(format!(
-                    "{suffix} reaches into the prefix of {} bits: shorten one of them",
+                    "{suffix} overlaps the prefix of {} bits: shorten one of them",
                     settings.prefix
                 )));
             }
@@ -127,10 +131,10 @@ fn read_servers(words: &mut Words<'_>, servers: &mut Vec<WanServer>) -> Result<(
             })
         })?;
         match servers.binary_search(&server) {
-            Ok(_) => return Err(wrong("it would have two votes: leave one out")),
+            Ok(_) => return Err(wrong("this server is listed twice: remove the duplicate")),
             Err(_) if servers.len() >= MAX_SERVERS.into() => {
                 return Err(wrong(&format!(
-                    "there may be {MAX_SERVERS} servers: leave some out"
+                    "at most {MAX_SERVERS} servers are allowed: remove some"
                 )));
             }
             Err(index) => servers.insert(index, server),

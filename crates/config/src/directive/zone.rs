@@ -137,12 +137,13 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             read_property(words, scope, &mut zone)
         });
         if zone.zones.iter().any(Name::is_root) {
-            let message = "this would be the root zone: write 'zone example.org' with your own";
+            let message =
+                "this would be the root zone: write 'zone example.org' with your own domain";
             scope.error_at(&directive.name, message);
         }
         let mut zones = zone.zones.iter().chain(&zone.aliases);
         if let Some(twice) = zones.find(|zone| made.iter().any(|it| it.is_made(zone))) {
-            let message = format!("the zone {twice} is made twice: leave one out");
+            let message = format!("the zone {twice} is defined twice: remove one definition");
             scope.error_at(&directive.name, message);
         }
         made.push(Located::new(zone, &directive.name.position));
@@ -163,10 +164,8 @@ fn read_property(
             let addresses = words.rest().iter().map(|token| {
                 let address = token.text.parse::<IpAddr>();
                 address.map_err(|_| {
-                    let message = format!(
-                        "expected an address behind the name, found '{}'",
-                        token.text
-                    );
+                    let message =
+                        format!("expected an address after the name, found '{}'", token.text);
                     words.error_at(token, message)
                 })
             });
@@ -188,7 +187,8 @@ fn read_property(
             for alias in words.zones(tokens)? {
                 if !scope.zones.iter().any(|own| alias.is_within(own)) {
                     let message = format!(
-                        "queries for {alias} do not come here: write it in front of the block too"
+                        "queries for {alias} do not reach this server block: add it to the \
+                         block's zones"
                     );
                     return Err(words.error(message));
                 }
@@ -213,7 +213,8 @@ fn read_times(words: &mut Words<'_>) -> Result<ZoneTimes, ConfigError> {
         let seconds = seconds.filter(|seconds| *seconds <= MAX_TIME);
         let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());
         seconds.ok_or_else(|| {
-            let message = format!("{what} is a time from 0 to {MAX_TIME} seconds, as 300 or 5m");
+            let message =
+                format!("{what} must be a duration from 0 to {MAX_TIME} seconds, as 300 or 5m");
             words.error_at(token, message)
         })
     };
@@ -225,7 +226,7 @@ fn read_times(words: &mut Words<'_>) -> Result<ZoneTimes, ConfigError> {
     };
     words.end()?;
     if times.refresh >= times.expire {
-        let message = "EXPIRE has to be more than REFRESH: secondaries would give the zone up";
+        let message = "EXPIRE has to be more than REFRESH, or the zone would expire on secondaries";
         return Err(words.error(message));
     }
     Ok(times)

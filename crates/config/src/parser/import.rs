@@ -175,7 +175,7 @@ impl Parser<'_> {
                 ReadProblem::Directory => format!("Could not import {shown}: is a directory"),
                 ReadProblem::NotRegular => format!("Could not import {shown}: not a regular file"),
                 ReadProblem::TooLarge => {
-                    format!("Could not import {shown}: larger than {MAX_FILE_LENGTH} octets")
+                    format!("Could not import {shown}: larger than {MAX_FILE_LENGTH} bytes")
                 }
                 ReadProblem::Io(error) => format!("Could not import {shown}: {error}"),
             };

@@ -38,8 +38,8 @@ pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
     for zone in &dnssec.zones {
         if !block.may_have_zone(zone) && !block.written_zones().any(|it| it.is_within(zone)) {
             let message = format!(
-                "this block has no zone {zone} to sign: write 'zone' for the names known here, \
-                 'file' for a zone file, or 'secondary' in place of 'forward'"
+                "this block has no zone {zone} to sign: write 'zone' for local names, 'file' for \
+                 a zone file, or 'secondary' in place of 'forward'"
             );
             sink.error(ConfigError::plugin("dnssec", &dnssec.position, message));
         }
@@ -62,7 +62,8 @@ pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
         };
         if let Some(zone) = zones.iter().find(is_open) {
             let message = format!(
-                "{zone} is signed, and what other stages answer is not: leave 'fallthrough' out"
+                "{zone} is signed, but answers from later directives would be unsigned: remove \
+                 'fallthrough'"
             );
             sink.error(ConfigError::plugin("dnssec", position, message));
         }
@@ -77,8 +78,8 @@ pub(crate) fn review(block: &ServerBlock, sink: &mut Sink) {
         };
         if let Some(zone) = signed.find(overlaps) {
             let message = format!(
-                "what 'template' answers within {zone} is not signed, and validators reject it: \
-                 put the records into the zone"
+                "answers of 'template' within {zone} are not signed, so validating resolvers \
+                 reject them: put the records into the zone"
             );
             sink.warn(&template.position, message);
         }

@@ -31,7 +31,7 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         if let Some(other) = other {
             let message = format!(
                 "this docker-cluster and the one at {} differ and share cluster port {}: give \
-                 this one a cluster_port and a discovery_port of its own, or make them alike",
+                 this one a cluster_port and a discovery_port of its own, or make them identical",
                 other.position, directive.cluster.port
             );
             let error = ConfigError::plugin("docker-cluster", &directive.position, message);
@@ -64,8 +64,8 @@ pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut 
             }
             let zones: Vec<Name> = block.zones().cloned().collect();
             let message = format!(
-                "names {pattern}: no query for such a name comes to this block, which is for {}: \
-                 add the zone '{end}' before its brace",
+                "names {pattern}: no query for such a name reaches this block, which serves {}: \
+                 add the zone '{end}' to the block's zones",
                 list(&zones)
             );
             sink.warn(&docker.position, message);

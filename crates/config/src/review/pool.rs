@@ -13,8 +13,8 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         count += pool.capacity();
         if count > MAX_TARGETS {
             let message = format!(
-                "all pools together may have {MAX_TARGETS} targets, where a host name counts as \
-                 {MAX_HOST_ADDRESSES}: leave some out"
+                "all pools together may have at most {MAX_TARGETS} targets, where a host name \
+                 counts as {MAX_HOST_ADDRESSES}: remove some"
             );
             return sink.error(ConfigError::plugin("pool", &pool.position, message));
         }

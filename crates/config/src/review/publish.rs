@@ -52,7 +52,7 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
             let shared = shared.filter(|_| other.url == publish.url);
             if let Some(zone) = shared.filter(|_| other.owner == publish.owner) {
                 refuse(format!(
-                    "the publisher at {} works in {zone} as the owner {}, too, and each would \
+                    "the publisher at {} publishes to {zone} as the owner {}, too, and each would \
                      delete the names of the other: give one of them another owner",
                     other.position, other.owner
                 ));
@@ -70,9 +70,9 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         if block.docker_cluster.is_some() || block.has_publish_only() {
             continue;
         }
-        let message = "there is nothing to publish: it publishes names of containers, and this \
-                       block has no 'docker-cluster'; names of files need 'names all', and those of \
-                       'k8s_gateway' need 'names all' or 'publish_only'";
+        let message = "there is nothing to publish: by default only container names are \
+                       published, and this block has no 'docker-cluster'; names from files need \
+                       'names all', and those of 'k8s_gateway' need 'names all' or 'publish_only'";
         sink.error(ConfigError::plugin("publish", &publish.position, message));
     }
 }

@@ -66,8 +66,9 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
     }
     for (name, position) in unused {
         let upper = name.to_uppercase();
-        let message =
-            format!("no key of this block is for {upper}: write '{name}://.' beside the others");
+        let message = format!(
+            "this block does not listen for {upper}: add '{name}://.' to the block's zones"
+        );
         // The line of a snippet may have its effect in another block.
         match used.contains(position) {
             true => sink.warn(position, message),
@@ -87,11 +88,12 @@ fn check_listener(key: &Located<Key>, blocks: &[&ServerBlock], sink: &mut Sink) 
     for block in sharing() {
         let Some(own) = &block.tls else { continue };
         if own.is_off() && key.scheme == Scheme::Quic {
-            let message = "there is no QUIC without TLS: give 'quic://' a block with a certificate";
+            let message = "QUIC requires TLS: put 'quic://' in a block with a certificate";
             sink.error(ConfigError::plugin("tls", &own.position, message));
         } else if own.value != tls.value && share_an_address(block, first) {
             let message = format!(
-                "this 'tls' has no effect on port {}: the one at {} decides; say it all there",
+                "this 'tls' has no effect on port {}: the one at {} is used; move all settings \
+                 there",
                 key.port, tls.position
             );
             // To serve clients that a block wants to keep out is worse than not to start.
@@ -104,8 +106,8 @@ fn check_listener(key: &Located<Key>, blocks: &[&ServerBlock], sink: &mut Sink) 
         }
     }
     if tls.is_off() && sharing().all(|block| block.proxyproto.is_none()) {
-        let message = "all clients have the address of the proxy, and its rights: write \
-                       'proxyproto' with 'allow RANGE' in its braces";
+        let message = "all clients appear with the proxy's address and get its access rights: \
+                       write 'proxyproto' with 'allow RANGE' in its braces";
         sink.warn(&tls.position, message.to_owned());
     }
 }

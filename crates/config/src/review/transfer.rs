@@ -22,8 +22,8 @@ pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Sink) {
         // What a directory has is known when it is read.
         if block.auto.is_empty() && !served.iter().any(is_within) {
             let message = format!(
-                "this block serves no zone within {}, so there is nothing to hand over: 'zone' \
-                 makes one of the names that the block knows, 'file' has one of a file",
+                "this block serves no zone within {}, so there is nothing to transfer: add 'zone' \
+                 to build a zone from the local names, or 'file' to load a zone file",
                 list(&transfer.zones)
             );
             sink.warn(&transfer.position, message);

@@ -36,7 +36,7 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         let first = known.entry(key.name()).or_insert(key);
         if **first != *key {
             let message = format!(
-                "the key {} has another secret or algorithm at {}: give one of the two another name",
+                "the key {} has a different secret or algorithm at {}: rename one of the two keys",
                 key.name(),
                 first.position
             );
@@ -46,8 +46,9 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
     let named = blocks.iter().flat_map(|block| block.named_keys());
     for (plugin, name) in named.filter(|(_, name)| !known.contains_key(&name.value)) {
         let message = format!(
-            "there is no key {}: write 'tsig {{ secret {} SECRET }}'",
-            name.value, name.value
+            "no TSIG key is named '{}': 'key' takes the name of a key, not its secret; define the \
+             key with 'tsig {{ secret NAME SECRET }}'",
+            name.value
         );
         sink.error(ConfigError::plugin(plugin, &name.position, message));
     }

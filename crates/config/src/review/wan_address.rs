@@ -40,7 +40,7 @@ pub(crate) fn warn_of_use(block: &ServerBlock, sink: &mut Sink) {
     {
         sink.warn(
             position,
-            "nothing finds the public address that is used here: add 'wan-address'",
+            "the public address is used here, but is never looked up: add 'wan-address'",
         );
     }
 }

@@ -142,7 +142,8 @@ impl<'a> Route<'a> {
             return stage;
         };
         let held = format!(
-            "'{}' at {} decides unknown names: it has no fallthrough for them",
+            "'{}' at {} has no fallthrough for these names, so queries for unknown names stop \
+             there",
             blocker.name, blocker.position
         );
         let is_held_only_by = |passes| {
@@ -154,7 +155,7 @@ impl<'a> Route<'a> {
             reached(
                 name,
                 position,
-                format!("names that a zone leads to only: {held}"),
+                format!("only for CNAME targets and delegations in a local zone: {held}"),
             )
         };
         if taken.iter().all(is_in_zone) {
@@ -187,7 +188,7 @@ impl<'a> Route<'a> {
     ) -> StageInfo {
         let keeps = |other: &Forward, name: &Name| other.covers(name) && !hands_over(other);
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
-        let note = format!("asks upstreams for names within {}", forward.from);
+        let note = format!("forwards queries for names within {}", forward.from);
         let taker = if let Some(first) = &self.large {
             let above = ancestors(&forward.from).filter_map(|zone| first.get(&zone).copied());
             above.min().and_then(|index| earlier.get(index))
@@ -203,7 +204,7 @@ impl<'a> Route<'a> {
                 false => format!("Move it above the forward at {at}: the first match is used."),
             };
             let stage = reached("forward", &forward.position, note);
-            let cause = format!("'forward {from}' at {at} takes its names");
+            let cause = format!("'forward {from}' at {at} already handles its names");
             return never_reached(stage, cause, remedy);
         }
         let mut stage = self.judge("forward", &forward.position, note, left);
@@ -230,7 +231,11 @@ impl<'a> Route<'a> {
             Some(forward) if self.large.is_none() && !self.samples.iter().any(is_left) => {
                 let at = &forward.position;
                 let remedy = format!("Remove {}, or narrow the forward at {at}.", found.name);
-                never_reached(stage, format!("'forward' at {at} takes every name"), remedy)
+                never_reached(
+                    stage,
+                    format!("'forward' at {at} already handles every name"),
+                    remedy,
+                )
             }
             _ => stage,
         }
@@ -254,12 +259,12 @@ impl<'a> Route<'a> {
         } else if let Some((_, other)) = self.block.shadowed.iter().find(|(it, _)| takes(it)) {
             let at = &other.position;
             (
-                format!("the server block at {at} takes its names"),
+                format!("the server block at {at} receives all queries for its names"),
                 format!("Move {name} to the server block at {at}, or remove it."),
             )
         } else {
             (
-                "no name of this block is within its zones".to_owned(),
+                "its zones are outside the zones of this server block".to_owned(),
                 format!("Add the zone of {name} to the server block, or remove {name}."),
             )
         };
@@ -333,16 +338,20 @@ impl LocalStage<'_> {
     /// What becomes of unknown names, by samples of those that come here.
     fn describe(&self, samples: &BTreeSet<Name>) -> String {
         match self.fallthrough {
-            None if self.name == "pool" => "answers for the names of its pools".to_owned(),
-            None if self.passes == Passes::Elsewhere => {
-                "answers in the zones that its files are for; other names go on".to_owned()
+            None if self.name == "pool" => {
+                "answers with the healthy targets of its pools".to_owned()
             }
-            Some(fall) => format!("unknown names within {} go on", list(&fall.zones)),
+            None if self.passes == Passes::Elsewhere => {
+                "answers for the zones in its directory; other names fall through".to_owned()
+            }
+            Some(fall) => format!("unknown names within {} fall through", list(&fall.zones)),
             None if samples.iter().all(|name| self.has(name)) => {
-                "unknown names are decided here: no fallthrough".to_owned()
+                "no fallthrough: queries that no source or zone of this block answers stop here"
+                    .to_owned()
             }
             None => format!(
-                "unknown names within {} are decided here: no fallthrough; others go on",
+                "no fallthrough within {}: queries that no source or zone of this block answers \
+                 stop here; other names fall through",
                 list(self.zones)
             ),
         }

@@ -56,8 +56,8 @@ fn a_block_answers_if_a_stage_of_it_does() {
         };
         let loaded = load(&format!(". {{\n {name} {arguments}\n}}"));
         let block = loaded.config.blocks.first().expect("a block");
-        let mut stages = block.stages().into_iter();
-        let answers = stages.any(|stage| !stage.note.starts_with("around") && name != "cache");
+        let is_around = block.occurrences().iter().any(|it| it.role == Role::Around);
+        let answers = !block.stages().is_empty() && !is_around && name != "cache";
         assert_eq!(block.answers(), answers, "{name}");
         let refuses = |warning: &Warning| warning.message.contains("they are all refused");
         assert_eq!(loaded.warnings.iter().any(refuses), !answers, "{name}");
@@ -111,7 +111,11 @@ fn others_go_on_only_where_others_come() {
         let loaded = load(&text);
         let block = loaded.config.blocks.first().expect("a block");
         let note = block.stages().remove(0).note;
-        assert_eq!(note.ends_with("others go on"), go_on, "{text}: {note}");
+        assert_eq!(
+            note.ends_with("other names fall through"),
+            go_on,
+            "{text}: {note}"
+        );
     }
 }
 
@@ -194,11 +198,11 @@ fn the_note_names_the_stage_in_the_way() {
     for (text, fragment) in [
         (
             ". {\n docker-cluster\n forward . 192.0.2.1\n}",
-            "'forward' is never reached: 'docker-cluster' at Corefile:2:2 decides unknown names",
+            "'forward' is never reached: 'docker-cluster' at Corefile:2:2 has no fallthrough",
         ),
         (
             ". {\n forward . 192.0.2.1\n whoami\n}",
-            "'whoami' is never reached: 'forward' at Corefile:2:2 takes every name",
+            "'whoami' is never reached: 'forward' at Corefile:2:2 already handles every name",
         ),
         (
             ". {\n hosts /dev/null\n forward . 192.0.2.1\n}",

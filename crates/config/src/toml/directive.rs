@@ -108,7 +108,7 @@ fn unknown(name: &str, known: &[String]) -> String {
     if suggestion.is_empty() {
         let known = known.join("`, `");
         return match known.as_str() {
-            "" => format!("unknown field `{name}`: there is none here"),
+            "" => format!("unknown field `{name}`: this table takes no fields"),
             _ => format!("unknown field `{name}`, expected one of `{known}`"),
         };
     }
@@ -284,7 +284,8 @@ impl Draft<'_, '_, '_> {
     fn doubt(&mut self, part: &Part, next: Option<&Part>, word: &str, offset: usize) {
         let (key, next) = (part.key, next.map_or("them", |next| next.key));
         let message = format!(
-            "'{key}' is missing, and the first of '{next}' is taken for it: write {key} = \"{word}\""
+            "'{key}' is missing, so the first item of '{next}' is used in its place: write {key} \
+             = \"{word}\""
         );
         self.source.warn(offset, message);
     }

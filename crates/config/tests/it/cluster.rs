@@ -198,7 +198,7 @@ const REFUSED: &[Refused] = &[
         "cluster_networks",
         "CLUSTER_NETWORKS",
         ",",
-        "\",\" (a list of nothing)",
+        "\",\" (the list is empty)",
     ),
     (
         "cluster_allowed_zones",
@@ -210,7 +210,8 @@ const REFUSED: &[Refused] = &[
         "cluster_allowed_zones",
         "CLUSTER_ALLOWED_ZONES",
         "10.0.0.0/8",
-        "10.0.0.0/8 (a name: addresses are judged by the names they answer with)",
+        "10.0.0.0/8 (expected a zone name, not an address: PTR records are filtered by the name \
+         that they point to)",
     ),
     (
         "cluster_dead_hold",
@@ -336,8 +337,8 @@ fn clustering_without_a_secret_warns_where_anybody_may_reach_it() {
             .iter()
             .map(|address| {
                 format!(
-                    "Corefile:2:2 - Warning: clustering without a secret, and {address} is no \
-                     private address: anybody who reaches it can join; set CLUSTER_SECRET"
+                    "Corefile:2:2 - Warning: clustering without a secret, and {address} is not a \
+                     private address: any host that reaches it can join; set CLUSTER_SECRET"
                 )
             })
             .collect();
@@ -370,7 +371,7 @@ fn discovery_and_membership_have_a_port_each() {
             errors,
             format!(
                 "plugin/docker-cluster: Corefile:2:2 - Error during parsing: discovery_port and \
-                 cluster_port are both {port}: they need a port each"
+                 cluster_port are both {port}: they must be different ports"
             )
         );
         assert!(cluster(lines, &[]).is_ok(), "{lines}");
@@ -397,7 +398,7 @@ fn clusters_that_differ_do_not_share_a_port() {
             errors,
             "plugin/docker-cluster: Corefile:8:2 - Error during parsing: this docker-cluster and \
              the one at Corefile:2:2 differ and share cluster port 7946: give this one a \
-             cluster_port and a discovery_port of its own, or make them alike"
+             cluster_port and a discovery_port of its own, or make them identical"
         );
     }
 }

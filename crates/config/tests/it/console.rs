@@ -31,7 +31,7 @@ fn the_last_of_several_blocks_counts() {
     let text = ".:54 {\n whoami\n console off\n}\n.:55 {\n whoami\n console :8082\n}";
     let place = config(text).console.map(|console| console.value.place);
     assert!(matches!(place, Some(ConsolePlace::Address(_))), "{place:?}");
-    assert_warned(text, &["Corefile:3", "'console' is for the process"]);
+    assert_warned(text, &["Corefile:3", "'console' is global"]);
 }
 
 #[test]
@@ -79,8 +79,11 @@ fn what_is_wrong_is_told_with_its_remedy() {
             in_root("console {\n token_file /none\n }"),
             "/none: cannot read it",
         ),
-        (short, "6 octets long, must be at least 32: write one with"),
-        (words, "more than one word of ASCII"),
+        (
+            short,
+            "6 bytes long, must be at least 32: generate one with",
+        ),
+        (words, "a single word of ASCII"),
     ] {
         assert_refused(&text, &["Corefile:", expected]);
     }

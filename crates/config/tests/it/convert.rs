@@ -189,11 +189,12 @@ fn every_corefile_of_the_tests_is_the_same_in_toml_and_back() {
 
 #[test]
 fn a_corefile_becomes_what_a_person_would_write() {
-    let corefile = "# Names at home\n(common) {\n errors\n cache {$TTL:300} example.org { # for long\n  \
-         serve_stale 2h verify\n }\n}\n.:54 {\n import common\n reload 10s\n health :8080\n \
-         hosts /etc/hosts example.org {\n  192.0.2.1 a b\n  192.0.2.2 c\n  fallthrough\n }\n \
-         forward . {$UPSTREAMS:8.8.8.8 1.1.1.1}\n forward example.org 192.0.2.1, 192.0.2.2 {\n  \
-         tls_servername {$SECRET}\n  health_check 5s no_rec domain example.org\n }\n}\n";
+    let corefile = "# Names at home\n(common) {\n errors\n cache {$TTL:300} example.org { # for \
+                    long\n  serve_stale 2h verify\n }\n}\n.:54 {\n import common\n reload 10s\n \
+                    health :8080\n hosts /etc/hosts example.org {\n  192.0.2.1 a b\n  192.0.2.2 \
+                    c\n  fallthrough\n }\n forward . {$UPSTREAMS:8.8.8.8 1.1.1.1}\n forward \
+                    example.org 192.0.2.1, 192.0.2.2 {\n  tls_servername {$SECRET}\n  \
+                    health_check 5s no_rec domain example.org\n }\n}\n";
     let converted = corefile_to_toml("Corefile", corefile, &OPTIONS).expect("valid");
     let expected = r#"reload = { interval = "10s" }
 
@@ -266,13 +267,14 @@ fn what_the_other_form_cannot_say_is_told_with_its_place() {
     assert_eq!(
         refused(". {\n docker-cluster {\n  label {$UPSTREAMS}\n }\n}\n"),
         "Corefile:2:2 - Error during parsing: 'docker-cluster' cannot be written in TOML: \
-         {$UPSTREAMS} at Corefile:3:9 stands for several words; write them out"
+         {$UPSTREAMS} at Corefile:3:9 expands to several words; replace the reference with its \
+         value"
     );
     let toml = "[[server]]\nzones = \".\"\nhosts = { files = ['/a b\\'] }\n";
     let refused = toml_to_corefile("a.toml", toml, &OPTIONS).expect_err("it has a backslash");
     assert_eq!(
         refused.to_string(),
-        "a.toml:3:20 - Error during parsing: a Corefile cannot have this in quotes, which it \
-         needs: /a b\\"
+        "a.toml:3:20 - Error during parsing: this value needs quotes, but cannot be quoted in a \
+         Corefile: /a b\\"
     );
 }

@@ -102,7 +102,7 @@ const DOUBTFUL: &[(&str, &str, u32, &str)] = &[
         "auto { directory / ; reload 1s x }",
         "auto { directory / ; reload 1s }",
         4,
-        "ignored from 'x' on",
+        "'x' and the rest of the line are ignored",
     ),
     ("bufsize 512 { x }", "bufsize 512", 3, "the line is ignored"),
     ("cache 60s", "cache 60", 2, "'60s' is read as a TTL of 60 s"),
@@ -137,7 +137,7 @@ const DOUBTFUL: &[(&str, &str, u32, &str)] = &[
         "cache { denial 10 20 5 7 }",
         "cache { denial 10 20 5 }",
         3,
-        "ignored from '7' on",
+        "'7' and the rest of the line are ignored",
     ),
     (
         "cache { prefetch 1 -1s }",
@@ -197,7 +197,7 @@ const DOUBTFUL: &[(&str, &str, u32, &str)] = &[
         "hosts { ttl 60 seconds }",
         "hosts { ttl 60 }",
         3,
-        "ignored from 'seconds' on",
+        "'seconds' and the rest of the line are ignored",
     ),
     (
         "hosts \"\" /dev/null",
@@ -286,7 +286,10 @@ fn doubtful_values_are_kept_with_a_warning() {
             "the same for each file",
         ),
         ("auto { directory / (.*) {1}{2} }", "has no group 2"),
-        ("template IN A { answer {{.Name}} }", "is no record"),
+        (
+            "template IN A { answer {{.Name}} }",
+            "is not a complete record",
+        ),
         (
             "view a { expr client_ip() == '10.0.0.0/8' }",
             "is read as a range",
@@ -347,12 +350,12 @@ fn what_could_give_wrong_answers_or_open_access_is_still_refused() {
         ("proxyproto { udp_session_tracking 1s }", "not supported"),
         ("rewrite name regex (a) {2}", "there is no group {2}"),
         ("rewrite name a b value a b", "'answer' is expected"),
-        ("template IN A { answer \"\" }", "is no record"),
+        ("template IN A { answer \"\" }", "is not a complete record"),
         ("tls self { client_auth require }", "write verify_if_given"),
         ("tsig { require none A }", "invalid RR type none"),
         (
             "view a { expr !incidr(client_ip(), '10.0.0') }",
-            "is no range",
+            "is not an address range",
         ),
     ] {
         assert_refused(&in_root(written), &[part]);

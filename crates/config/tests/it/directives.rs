@@ -99,7 +99,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("multisocket 1 2", "Wrong argument count"),
     (
         "multisocket { receive_buffer 4095 }",
-        "receive_buffer must be 4096 to 1073741824 octets: 4095",
+        "receive_buffer must be 4096 to 1073741824 bytes: 4095",
     ),
     (
         "multisocket { send_buffer 4M }",
@@ -372,7 +372,10 @@ fn log_rules_have_names_a_format_and_classes() {
     // A format out of the environment, without quotes.
     let log = stanza("log . {remote} {name}").log;
     assert_eq!(log.first().expect("a rule").format, "{remote} {name}");
-    assert_warned(&in_root("log . {bogus}"), &["'{bogus}' is no placeholder"]);
+    assert_warned(
+        &in_root("log . {bogus}"),
+        &["'{bogus}' is not a known placeholder"],
+    );
 }
 
 #[test]
@@ -426,7 +429,7 @@ fn hosts_tells_what_it_leaves_out() {
             "Corefile:3:1 - Warning: 'ttll' is neither an address nor a property of hosts (did you mean 'ttl'?)",
         ],
     );
-    assert_warned(&in_root("hosts { 192.0.2.1 }"), &["has no name"]);
+    assert_warned(&in_root("hosts { 192.0.2.1 }"), &["has no host name"]);
     assert_warned(
         &in_root("hosts /missing/file"),
         &["File does not exist: /missing/file"],

@@ -73,7 +73,7 @@ fn mistakes_have_a_place_and_a_remedy() {
             "file db {;fallthrough;}",
             "key file K",
             ":5:1",
-            "leave 'fallthrough' out",
+            "remove 'fallthrough'",
         ),
         (
             "file db;sign db",
@@ -89,5 +89,5 @@ fn mistakes_have_a_place_and_a_remedy() {
 #[test]
 fn a_template_in_a_signed_zone_is_doubted() {
     let text = corefile("file db;template IN AAAA {;rcode NOERROR;}", "key file K");
-    assert_warned(&text, &["is not signed"]);
+    assert_warned(&text, &["are not signed"]);
 }

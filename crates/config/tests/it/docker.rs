@@ -117,14 +117,14 @@ fn names_can_come_from_elsewhere_than_labels_of_ours() {
     for (line, doubt) in [
         (
             "names {service}.local",
-            "names {service}.local: clients ask",
+            "names {service}.local: clients resolve",
         ),
-        ("target container", "can be reached from this host alone"),
+        ("target container", "reachable only from this host"),
         ("only web db", "write com.docker.compose.service=db"),
-        ("only {project}=shop", "no label is called '{project}'"),
+        ("only {project}=shop", "'{project}' is not a label name"),
         (
             "only traefik.enable:true",
-            "no label is called 'traefik.enable:true'",
+            "'traefik.enable:true' is not a label name",
         ),
     ] {
         assert_warned(&in_root(&format!("docker-cluster {{ {line} }}")), &[doubt]);
@@ -272,7 +272,7 @@ fn what_is_refused() {
             "linger forever",
             "forever (a time such as 30s, or until-removed)",
         ),
-        ("linger until-removed x", "one word too many"),
+        ("linger until-removed x", "too many arguments"),
         ("healthy_only ; linger until-removed", "remove one of them"),
         ("fallthrough_unsupported", "requires fallthrough"),
         (
@@ -333,7 +333,7 @@ fn a_bad_variable_is_named() {
         (
             "CLUSTER_SECRET",
             "your-shared-secret-key",
-            "invalid CLUSTER_SECRET env var: 22 octets long",
+            "invalid CLUSTER_SECRET env var: 22 bytes long",
         ),
         ("DISCOVERY_PORT", "x", "invalid DISCOVERY_PORT env var: x"),
         (

@@ -77,7 +77,8 @@ const CASES: &[(u32, &str, Outcome)] = &[
         12,
         ". {\n whoami log\n}",
         Refused(
-            "plugin/whoami: Corefile:2:9 - Error during parsing: Wrong argument count or unexpected line ending after 'log' (one word too many: write 'whoami')",
+            "plugin/whoami: Corefile:2:9 - Error during parsing: Wrong argument count or \
+             unexpected line ending after 'log' (too many arguments: write 'whoami')",
         ),
     ),
     (
@@ -360,7 +361,8 @@ example..org {
         "plugin/health: Corefile:7:12 - Error during parsing: address 8080: missing port in address (write HOST:PORT or :PORT)",
         "Corefile:9:1 - Error during parsing: error inspecting server blocks: zone is not a valid domain name: example..org (empty label)",
         "plugin/log: Corefile:11:15 - Error during parsing: invalid Class: bogus (valid: success, denial, error, all)",
-        "Corefile:14:1 - Error during parsing: cannot serve dns://.:53 - it is already defined (at Corefile:1:1); blocks for one zone are told apart by 'view'",
+        "Corefile:14:1 - Error during parsing: cannot serve dns://.:53 - it is already defined \
+         (at Corefile:1:1); use 'view' to serve one zone from several blocks",
         "Corefile:17:1 - Error during parsing: Unexpected '}' because no matching opening brace",
     ];
     assert_eq!(lines, expected, "\n{errors}");
@@ -371,7 +373,8 @@ fn a_block_that_is_not_closed_is_found() {
     assert_refused(
         ". {\n forward . 192.0.2.1 {\n  max_fails 2\n\n cache 30\n errors\n}\n",
         &[
-            "plugin/forward: Corefile:5:2 - Error during parsing: unknown property 'cache' (a directive: is the block of 'forward' closed?)",
+            "plugin/forward: Corefile:5:2 - Error during parsing: unknown property 'cache' (this \
+             is a directive: is the closing brace of 'forward' missing?)",
             "Corefile:7:1 - Syntax error: Unexpected token '}', expecting '}' (the block that begins at Corefile:1:1 is not closed)",
         ],
     );

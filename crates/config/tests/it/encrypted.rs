@@ -31,11 +31,11 @@ fn mistakes_are_told_with_their_remedy() {
             "tls self\n whoami\n}\ntls://a.org {\n tls a b c {\n client_auth require_and_verify\n}",
             "has no effect on port 853",
         ),
-        ("quic://.", "tls off", "no QUIC without TLS"),
+        ("quic://.", "tls off", "QUIC requires TLS"),
         (
             "quic://.:53 .",
             "tls self",
-            "port 53 cannot be for dns:// here and for quic://",
+            "port 53 cannot be used for dns:// here and for quic://",
         ),
         (
             "quic://. tls://. https://.:853",
@@ -53,12 +53,12 @@ fn mistakes_are_told_with_their_remedy() {
         (
             "tls://.",
             "tls self {\n designated 192.0.2.1\n}",
-            "is no name of a server",
+            "is not a valid server name",
         ),
         (
             "tls://.",
             "tls self {\n designated a.org b\n}",
-            "'b' is no address",
+            "'b' is not a valid address",
         ),
         (
             ".",
@@ -77,13 +77,13 @@ fn what_is_unsafe_or_without_effect_is_doubted() {
         (
             "https://.",
             "tls off",
-            "the address of the proxy, and its rights",
+            "the proxy's address and get its access rights",
         ),
         (".", "proxyproto", "write 'allow RANGE'"),
         (
             ".",
             "proxyproto {\n default use\n}",
-            "anybody can claim any address",
+            "any client can claim any source address",
         ),
         (
             "tls://.",
@@ -93,10 +93,10 @@ fn what_is_unsafe_or_without_effect_is_doubted() {
         (
             "tls://.",
             "tls a b c",
-            "no client is asked for a certificate",
+            "client certificates are not requested",
         ),
         ("tls://0.0.0.0", "tls self", "write 'tls://.:853'"),
-        (".", "https", "write 'https://.' beside"),
+        (".", "https", "add 'https://.' to"),
         (
             "tls://.",
             "tls self {\n keylog keys\n}",

@@ -29,7 +29,8 @@ fn a_table_of_another_shape_is_told_in_the_right_one() {
         (
             "[server]\nzones = \".\"\n[server.forward]\nfrom = \".\"\nto = \"192.0.2.1\"\n",
             &[
-                "a.toml:1:2 - Error during parsing: there can be several servers: write [[server]]",
+                "a.toml:1:2 - Error during parsing: `server` must be an array of tables: write \
+                 [[server]]",
                 "a.toml:3:9 - Error during parsing: there can be several 'forward': write [[server.forward]]",
             ][..],
         ),
@@ -131,15 +132,12 @@ fn the_fences_of_a_page_are_named() {
     for fence in ["```", "~~~"] {
         assert_refused(
             &format!("{fence} corefile\n{corefile}{fence}\n"),
-            &["Corefile:1:1 - Error during parsing: this line marks code on the page"],
+            &["Corefile:1:1 - Error during parsing: this line is a Markdown code fence"],
         );
         let told = told(&format!("\n{fence}toml\n{toml}{fence}\n"));
         assert!(told.starts_with("a.toml:2:1 - "), "{told}");
-        assert!(told.contains("leave out all such lines"), "{told}");
+        assert!(told.contains("remove all such lines"), "{told}");
         // It has always been a zone.
-        assert_warned(
-            &format!("{corefile}{fence}\n"),
-            &["leave out all such lines"],
-        );
+        assert_warned(&format!("{corefile}{fence}\n"), &["remove all such lines"]);
     }
 }

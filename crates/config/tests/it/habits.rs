@@ -63,7 +63,7 @@ fn commas_between_the_words_of_a_list_count_for_nothing() {
         ),
     ] {
         assert_eq!(stanza(with), stanza(without), "{with}");
-        assert_warned(&in_root(with), &["leave out the comma"]);
+        assert_warned(&in_root(with), &["remove the comma"]);
     }
 }
 
@@ -117,11 +117,11 @@ fn a_yes_or_no_is_no_zone() {
         ),
         (
             "docker-cluster { fallthrough false }",
-            "leave 'fallthrough' out",
+            "remove 'fallthrough'",
         ),
         ("cache on ; forward . 192.0.2.1", "'cache' alone"),
     ] {
-        assert_warned(&in_root(text), &["is taken for a zone", remedy]);
+        assert_warned(&in_root(text), &["is read as a zone", remedy]);
     }
     let env = |_: &str| None;
     let options = Options {
@@ -219,11 +219,11 @@ fn words_of_other_programs_are_told_in_ours() {
 fn a_log_that_can_never_have_a_line_is_doubted() {
     assert_warned(
         &in_root("log stdout ; whoami"),
-        &["'stdout' is taken for a name: nothing else is logged; write 'log'"],
+        &["'stdout' is read as a domain name, so no other name is logged; write 'log'"],
     );
     assert_warned(
         "a.org {\n log b.org\n whoami\n}",
-        &["no query for 'b.org' comes to this block"],
+        &["no query for 'b.org' reaches this block"],
     );
     for text in [
         "a.org {\n log x.a.org\n whoami\n}",
@@ -239,7 +239,10 @@ fn other_quotes_and_spaces_are_named() {
         let text = in_root(&format!(
             "log . {quote}{{remote}} {{name}}\u{201d} ; whoami"
         ));
-        assert_warned(&text, &["begins with a quote that is a part of the word"]);
+        assert_warned(
+            &text,
+            &["begins with a quote character that is read as part of the value"],
+        );
     }
     let env = |_: &str| None;
     let options = Options {
@@ -268,10 +271,10 @@ fn a_directive_of_coredns_is_refused_once_with_what_to_do() {
         errors,
         [
             "Corefile:2:2 - Error during parsing: directive 'pprof' is a CoreDNS plugin this \
-             server does not support: leave it out: it is for programs in Go",
+             server does not support: remove it: it profiles Go programs only",
             "Corefile:3:2 - Error during parsing: directive 'geoip' is a CoreDNS plugin this \
-             server does not support: write 'view' with the ranges of addresses that are meant; \
-             also at Corefile:4:2, Corefile:7:2",
+             server does not support: write 'view' with the address ranges of the clients; also \
+             at Corefile:4:2, Corefile:7:2",
         ]
     );
 }

@@ -63,11 +63,11 @@ fn an_address_in_place_of_a_zone_is_told_how_to_listen() {
     for (key, remedy) in [
         (
             "192.168.1.5:53",
-            "write '.:53' and in the block 'bind 192.168.1.5'",
+            "write '.:53' and add 'bind 192.168.1.5' to the block",
         ),
         (
             "192.168.1.5",
-            "write '.:53' and in the block 'bind 192.168.1.5'",
+            "write '.:53' and add 'bind 192.168.1.5' to the block",
         ),
         ("0.0.0.0:54", "write '.:54'"),
         ("*:53", "write '.:53'"),
@@ -78,7 +78,7 @@ fn an_address_in_place_of_a_zone_is_told_how_to_listen() {
         ("[::]:53", "write '.:53'"),
         (
             "[2001:db8::1]:53",
-            "write '.:53' and in the block 'bind 2001:db8::1'",
+            "write '.:53' and add 'bind 2001:db8::1' to the block",
         ),
     ] {
         assert_refused(&format!("{key} {{\n whoami\n}}"), &[remedy]);
@@ -115,11 +115,12 @@ fn tls_has_a_port_and_needs_a_certificate() {
         ),
         (
             "tls://.:53 {\n tls self\n whoami\n}\n. {\n whoami\n}",
-            "Corefile:5:1 - Error during parsing: port 53 cannot be for dns:// here and for tls://",
+            "Corefile:5:1 - Error during parsing: port 53 cannot be used for dns:// here and for \
+             tls://",
         ),
         (
             "tls://. {\n tls one\n whoami\n}",
-            "write 'tls CERTIFICATE KEY' with two files, or 'tls self'",
+            "write 'tls CERTIFICATE KEY' with two files, 'tls self'",
         ),
         (
             "tls://. {\n tls a b {\n client_auth require\n }\n whoami\n}",
@@ -128,7 +129,7 @@ fn tls_has_a_port_and_needs_a_certificate() {
     ] {
         assert_refused(text, &[remedy]);
     }
-    assert_warned(". {\n tls self\n whoami\n}", &["write 'tls://.' beside"]);
+    assert_warned(". {\n tls self\n whoami\n}", &["add 'tls://.' to"]);
 }
 
 #[test]
@@ -197,9 +198,9 @@ fn bind_takes_addresses_and_interfaces() {
         ),
         (
             "127.0.0.1:53",
-            "write 127.0.0.1: the port belongs to the key",
+            "write 127.0.0.1: the port goes after the zone",
         ),
-        ("[::1]:53", "write ::1: the port belongs to the key"),
+        ("[::1]:53", "write ::1: the port goes after the zone"),
         (
             "averylonginterfacename",
             "not a valid IP address or interface name",

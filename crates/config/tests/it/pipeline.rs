@@ -134,15 +134,15 @@ fn mistakes_say_what_to_write() {
             "rewrite edns0 cookie set",
             "invalid rule type \"cookie\" (valid: local, nsid, subnet)",
         ),
-        ("rewrite edns0 nsid set 7", "one word too many"),
-        ("rewrite cname a", "a word is missing"),
+        ("rewrite edns0 nsid set 7", "too many arguments"),
+        ("rewrite cname a", "an argument is missing"),
         (
             "rewrite name regex ^(a) {2}",
             "there is no group {2}: the expression has 1",
         ),
         ("rewrite name regex (a b", "error parsing regexp"),
         ("rewrite ttl a 9-3", "invalid TTL \"9-3\""),
-        ("rewrite name a", "a word is missing"),
+        ("rewrite name a", "an argument is missing"),
         ("rewrite type A NONE", "invalid type \"NONE\""),
         ("template X A", "invalid query class X"),
         ("template IN FOO", "invalid RR class FOO"),
@@ -226,7 +226,10 @@ fn a_view_behind_a_block_for_all_queries_is_told_to_be_never_reached() {
         ],
     );
     assert_eq!(load(&format!("{view}{plain}")).expect("valid").warnings, []);
-    assert_refused(&format!("{plain}{plain}"), &["are told apart by 'view'"]);
+    assert_refused(
+        &format!("{plain}{plain}"),
+        &["use 'view' to serve one zone"],
+    );
 }
 
 #[test]
@@ -240,8 +243,8 @@ fn proxy_is_read_as_forward_with_a_warning() {
     assert!(forward.force_tcp && forward.max_fails == 1 && forward.except.len() == 1);
     let expected = [
         "Corefile:2:1 - Warning: 'proxy' is read as 'forward', its successor: write 'forward . 192.0.2.1",
-        "'spray' of 'proxy' is left out",
-        "'health_check' of 'proxy' is left out: upstreams are probed over DNS",
+        "'spray' of 'proxy' is ignored",
+        "'health_check' of 'proxy' is ignored: upstreams are probed over DNS",
     ];
     assert_warned(&in_root(text), &expected);
     let refused = in_root("proxy . 192.0.2.1 { protocol grpc }");
@@ -267,7 +270,7 @@ fn times_are_bounded_and_need_no_unit_where_coredns_has_none() {
         ("timeouts { idle 25h }", "between 1 second and 24 hours"),
         (
             "timeouts { maxtcpqueries 0 }",
-            "above zero, or -1 for any: 0",
+            "above zero, or -1 for no limit: 0",
         ),
         ("timeouts { wait 5s }", "unknown property 'wait'"),
         ("cancel 0s", "a duration above zero"),
@@ -288,7 +291,7 @@ fn dns64_has_a_prefix_of_whole_octets() {
     for (stanza, message) in [
         ("dns64 10.0.0.0/8", "invalid CIDR address: 10.0.0.0/8"),
         ("dns64 { prefix 2001:db8::/33 }", "invalid prefix length 33"),
-        ("dns64 64:ff9b::/96 x", "one word too many"),
+        ("dns64 64:ff9b::/96 x", "too many arguments"),
     ] {
         assert_refused(&in_root(stanza), &[message]);
     }

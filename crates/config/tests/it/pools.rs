@@ -83,15 +83,15 @@ fn mistakes_are_told_with_a_remedy() {
     }
     for (directive, remedy) in [
         ("pool a.org", "has no target"),
-        ("wan-address", "nobody is asked by default"),
+        ("wan-address", "there is no default server"),
         ("wan-address { http a.org }", "write a URL"),
-        ("wan-address { stun a.org A.org:3478 }", "two votes"),
+        ("wan-address { stun a.org A.org:3478 }", "listed twice"),
         ("wan-address { stun a.org ; quorum 2 }", "write 1 at most"),
     ] {
         assert_refused(&in_root(directive), &[remedy]);
     }
     assert_refused(
         "a.org {\npool www {\ntarget 192.0.2.1\n}\n}",
-        &["Corefile:2:6", "the whole name"],
+        &["Corefile:2:6", "the full name"],
     );
 }

@@ -110,7 +110,7 @@ fn mistakes_have_their_place_and_a_remedy() {
         ),
         (
             "owner default\nzone example.org",
-            &["Corefile:4:7", "everybody"],
+            &["Corefile:4:7", "all installations"],
         ),
         ("owner Home\nzone example.org", &["Corefile:4:7", "a-z 0-9"]),
         (
@@ -148,7 +148,7 @@ fn mistakes_have_their_place_and_a_remedy() {
     );
     assert_refused(
         &with(good).replace("192.0.2.53", "192.0.2.53:dns"),
-        &["Corefile:3:18", "is no server"],
+        &["Corefile:3:18", "is not a valid server"],
     );
 }
 

@@ -65,12 +65,12 @@ fn a_secret_of_another_length_is_refused_with_the_remedies() {
     assert_eq!(
         errors,
         "plugin/docker-cluster: Corefile:2:2 - Error during parsing: invalid CLUSTER_SECRET env \
-         var: 22 octets long, must be 16, 24 or 32 (or write passphrase:TEXT, or name a file in \
+         var: 22 bytes long, must be 16, 24 or 32 (or write passphrase:TEXT, or name a file in \
          CLUSTER_SECRET_FILE)"
     );
     let errors = with("", &[("CLUSTER_SECRET", "passphrase:horse")]).expect_err("refused");
     assert!(
-        errors.contains("the passphrase is 5 octets long, must be at least 8"),
+        errors.contains("the passphrase is 5 bytes long, must be at least 8"),
         "{errors}"
     );
     assert!(!errors.contains("horse"), "{errors}");
@@ -122,25 +122,26 @@ fn the_last_of_several_properties_counts() {
 
 #[test]
 fn a_bad_file_is_named_with_the_remedy() {
-    let rule = "one secret a line, a key of 16, 24 or 32 octets or a passphrase of at least 8";
+    let rule = "write one secret per line, either a key of 16, 24 or 32 bytes or a passphrase of \
+                at least 8 bytes";
     let many = "many enough\n".repeat(17);
     for (content, problem) in [
-        (&b""[..], format!("there is no secret in it: {rule}")),
-        (b"\n\r\n", format!("there is no secret in it: {rule}")),
-        (b"\nshort\n", format!("line 2: 5 octets long: {rule}")),
+        (&b""[..], format!("the file contains no secret: {rule}")),
+        (b"\n\r\n", format!("the file contains no secret: {rule}")),
+        (b"\nshort\n", format!("line 2: 5 bytes long: {rule}")),
         (
             b"passphrase:short",
-            format!("line 1: the passphrase is 5 octets long, must be at least 8: {rule}"),
+            format!("line 1: the passphrase is 5 bytes long, must be at least 8: {rule}"),
         ),
         (
             b"0123456789abcdef\n\xff\xff\xff\xff\xff\xff\xff\xff\xff",
-            format!("line 2: 9 octets that are neither a key nor UTF-8 text: {rule}"),
+            format!("line 2: 9 bytes that are neither a key nor UTF-8 text: {rule}"),
         ),
         (
             many.as_bytes(),
             "more than 16 secrets: remove those that no member uses any more".to_owned(),
         ),
-        (&[b'x'; 65_537], "larger than 65536 octets".to_owned()),
+        (&[b'x'; 65_537], "larger than 65536 bytes".to_owned()),
     ] {
         let (_directory, path) = file(content);
         let errors = with("", &[("CLUSTER_SECRET_FILE", &path)]).expect_err(&problem);
@@ -185,9 +186,9 @@ fn a_secret_in_the_file_is_refused_with_the_remedies() {
     let errors = with(&format!("cluster_secret {KEY}"), &[]).expect_err("refused");
     assert_eq!(
         errors,
-        "plugin/docker-cluster: Corefile:3:1 - Error during parsing: cluster_secret does not \
-         belong in a file: set the environment variable CLUSTER_SECRET, or name a file in \
-         cluster_secret_file"
+        "plugin/docker-cluster: Corefile:3:1 - Error during parsing: cluster_secret is not \
+         allowed in the configuration file: set the environment variable CLUSTER_SECRET, or name \
+         a file in cluster_secret_file"
     );
 }
 

@@ -53,7 +53,7 @@ fn a_transfer_without_a_zone_is_doubtful() {
         let text = format!("a.org {{\n whoami\n transfer {{\n to *\n }}\n {lines}\n}}\n");
         let loaded = load(&text).unwrap();
         let warnings = loaded.warnings.iter().map(ToString::to_string);
-        let about = warnings.filter(|warning| warning.contains("nothing to hand over"));
+        let about = warnings.filter(|warning| warning.contains("nothing to transfer"));
         about.collect::<Vec<_>>()
     };
     for lines in [
@@ -141,27 +141,28 @@ fn what_is_wrong_is_told_without_secrets() {
         ),
         (
             "secondary { transfer from ns.example }",
-            "'ns.example' is no IP address",
+            "'ns.example' is not an IP address",
         ),
         (
             "secondary { transfer from 192.0.2.1 key k }",
-            "there is no key k.",
+            "no TSIG key is named 'k.'",
         ),
-        ("secondary { catalog }", "name the zones behind 'secondary'"),
+        ("secondary { catalog }", "list the zones after 'secondary'"),
         ("transfer", "write 'to ADDRESS' into the braces"),
         ("transfer { to }", "write 'to ADDRESS... [key NAME]'"),
         (
             "transfer { to ns.example }",
-            "'ns.example' is no IP address",
+            "'ns.example' is not an IP address",
         ),
         ("transfer { to 192.0.2.0/33 }", "illegal CIDR notation"),
         ("transfer { to key k }", "write 'ADDRESS key NAME'"),
         ("transfer { to * key }", "write 'ADDRESS key NAME'"),
         (
             "transfer { to * key k }",
-            "there is no key k.: write 'tsig { secret k. SECRET }'",
+            "'key' takes the name of a key, not its secret; define the key with 'tsig { secret \
+             NAME SECRET }'",
         ),
-        ("transfer { to * ; source x }", "'x' is no IP address"),
+        ("transfer { to * ; source x }", "'x' is not an IP address"),
         (
             "tsig { secret c2VjcmV0 }",
             "write 'secret NAME SECRET [ALGORITHM]'",
@@ -174,7 +175,7 @@ fn what_is_wrong_is_told_without_secrets() {
             "tsig { secret a hmac-sha256 c2VjcmV0 }",
             "the algorithm is not one of",
         ),
-        ("tsig { secret a c2VjcmV }", "not in base 64"),
+        ("tsig { secret a c2VjcmV }", "not valid base64"),
         (
             "tsig { secrets /nowhere/keys }",
             "/nowhere/keys: cannot read the keys",
@@ -183,7 +184,7 @@ fn what_is_wrong_is_told_without_secrets() {
         ("tsig { require_opcode UPDAT }", "invalid opcode UPDAT"),
         (
             "tsig { secret a c2VjcmV0 ; secret A c2VjcmV1 }",
-            "has another secret",
+            "has a different secret",
         ),
     ] {
         let text = in_root(text);

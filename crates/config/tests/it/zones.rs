@@ -78,7 +78,10 @@ fn relative_paths_begin_at_the_root() {
 #[test]
 fn what_is_missing_or_wrong_is_told() {
     for (text, fragment) in [
-        ("file", "a word is missing: write 'file FILE [ZONES...]'"),
+        (
+            "file",
+            "an argument is missing: write 'file FILE [ZONES...]'",
+        ),
         (
             "file a { relod 5s }",
             "unknown property 'relod' (did you mean 'reload'?)",
@@ -87,7 +90,7 @@ fn what_is_missing_or_wrong_is_told() {
         ("auto { directory a (.*) }", "[REGEXP TEMPLATE]'"),
         ("auto { directory a ( {1} }", "error parsing regexp"),
         ("root", "write 'root DIRECTORY'"),
-        ("root a b", "one word too many"),
+        ("root a b", "too many arguments"),
     ] {
         assert_refused(&in_root(text), &[fragment]);
     }
@@ -127,11 +130,14 @@ fn a_made_zone_that_secondaries_could_not_use_is_told() {
             "zone",
             "this would be the root zone: write 'zone example.org'",
         ),
-        ("zone a.org ; zone a.org", "the zone a.org. is made twice"),
+        (
+            "zone a.org ; zone a.org",
+            "the zone a.org. is defined twice",
+        ),
         ("zone a.org { ns }", "write 'ns NAME [ADDRESSES...]'"),
         (
             "zone a.org { ns x 192.0.2 }",
-            "expected an address behind the name, found '192.0.2'",
+            "expected an address after the name, found '192.0.2'",
         ),
         (
             "zone a.org { mbox me@a.org }",
@@ -144,7 +150,7 @@ fn a_made_zone_that_secondaries_could_not_use_is_told() {
         ),
         (
             "zone a.org { times 5 5 3000000000 5 }",
-            "EXPIRE is a time from 0 to",
+            "EXPIRE must be a duration from 0 to",
         ),
         ("zone a.org { nss x }", "did you mean 'ns'?"),
     ] {
@@ -152,7 +158,7 @@ fn a_made_zone_that_secondaries_could_not_use_is_told() {
     }
     assert_refused(
         "a.org {\n zone {\n alias b.org\n }\n}\n",
-        &["queries for b.org. do not come here"],
+        &["queries for b.org. do not reach this server block"],
     );
     assert_warned(
         "a.org {\n zone\n hosts x\n}\n",
@@ -174,15 +180,17 @@ fn forward_behind_a_zone_is_for_what_the_zone_leads_to() {
         panic!("{notes:?}");
     };
     assert!(
-        hosts.starts_with("hosts unknown names within . go on"),
+        hosts.starts_with("hosts unknown names within . fall through"),
         "{hosts}"
     );
     assert!(
-        file.starts_with("file unknown names are decided here"),
+        file.starts_with(
+            "file no fallthrough: queries that no source or zone of this block answers"
+        ),
         "{file}"
     );
     assert!(
-        forward.starts_with("forward names that a zone leads to only"),
+        forward.starts_with("forward only for CNAME targets and delegations"),
         "{forward}"
     );
 }

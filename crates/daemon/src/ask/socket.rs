@@ -60,7 +60,7 @@ fn choose(names: &[String], port: impl FnOnce() -> Option<u16>) -> anyhow::Resul
         return Ok(Some(meant));
     }
     anyhow::bail!(
-        "several servers run here, say which with --at: {}",
+        "several servers are running on this host; choose one with --at: {}",
         names.join(", ")
     )
 }
@@ -82,7 +82,8 @@ mod tests {
         assert_eq!(names, ["portolan/53", "portolan/54"]);
         let chosen = |names, port| choose(names, || port).map_err(|error| error.to_string());
         assert_eq!(chosen(&names, Some(54)), Ok(Some("portolan/54".to_owned())));
-        let several = "several servers run here, say which with --at: portolan/53, portolan/54";
+        let several = "several servers are running on this host; choose one with --at: \
+                       portolan/53, portolan/54";
         assert_eq!(chosen(&names, Some(55)), Err(several.to_owned()));
         assert_eq!(
             chosen(&names[..1], None),

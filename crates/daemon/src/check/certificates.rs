@@ -68,7 +68,7 @@ fn unverifiable(designated: &Designated, certificates: &[Arc<Certificate>]) -> O
     let name = name.trim_end_matches('.');
     let Some(named) = certificates.iter().find(|it| it.has_name(name)) else {
         return Some(format!(
-            "no certificate is for {name}: all clients that check that name refuse the one that they are shown"
+            "no certificate covers {name}: clients that verify this name will refuse to connect"
         ));
     };
     let lacking = addresses.iter().find(|it| !named.has_address(**it))?;

@@ -11,8 +11,8 @@ use super::clock::now;
 use super::keys::{KeyError, KeyFiles, mistake_at};
 
 /// Why a zone with signatures or NSEC3 is not signed again, and what to do.
-pub(crate) const PRESIGNED: &str = "was signed elsewhere: serve it without its RRSIG and \
-                                    NSEC3PARAM records, or leave it out of 'dnssec'";
+pub(crate) const PRESIGNED: &str = "is already signed: serve it without its RRSIG and NSEC3PARAM records, or leave it out of \
+     'dnssec'";
 
 /// Reads the keys and the signed zone files of a block, and tells what is wrong with them.
 pub(crate) fn check(block: &ServerBlock) -> Vec<Finding> {

@@ -13,7 +13,8 @@ use crate::load::Origin;
 
 /// The DS records of the keys that sign the DNSKEY RRset of a zone now, one a line.
 pub(crate) fn ds(options: &Options, zone: &str) -> anyhow::Result<String> {
-    let apex = Name::from_ascii_or_idn(zone).with_context(|| format!("'{zone}' is no zone"))?;
+    let apex = Name::from_ascii_or_idn(zone)
+        .with_context(|| format!("'{zone}' is not a valid zone name"))?;
     let origin = Origin::find(options)?;
     let config = origin.load(options.port)?.config;
     let blocks = config
@@ -36,7 +37,7 @@ pub(crate) fn ds(options: &Options, zone: &str) -> anyhow::Result<String> {
     }
     ensure!(
         !lines.is_empty(),
-        "{origin} signs no zone {apex}: name the configuration that does with --conf"
+        "{origin} does not sign the zone {apex}: pass the configuration that signs it with --conf"
     );
     Ok(Vec::from_iter(lines).join("\n"))
 }

@@ -70,7 +70,9 @@ impl KeyFiles {
         let open = |path: PathBuf| {
             disk::open(&path).map_err(|error| {
                 let remedy = match error.kind() {
-                    ErrorKind::PermissionDenied => "give it to the user that the server runs as",
+                    ErrorKind::PermissionDenied => {
+                        "make it readable for the user that the server runs as"
+                    }
                     _ if source.pem_algorithm.is_some() => {
                         "correct the path, or mount the file there"
                     }
@@ -94,7 +96,7 @@ impl KeyFiles {
         let owner = key.owner();
         if !dnssec.covers(owner) && !dnssec.zones.iter().any(|zone| zone.is_within(owner)) {
             let message = format!(
-                "this is a key of {owner}, which is not signed here: make one for the zone"
+                "this is a key of {owner}, which is not signed here: generate a key for this zone"
             );
             return Err(mistake_at(source, message).into());
         }

@@ -176,7 +176,7 @@ fn report_other_values(values: Node<'_>, draft: &mut Draft) -> anyhow::Result<()
     if !others.is_empty() {
         let others = others.join(", ");
         draft.note(format!(
-            "These Helm values have no place in a Corefile: {others}."
+            "These Helm values have no equivalent in a Corefile: {others}."
         ));
     }
     Ok(())

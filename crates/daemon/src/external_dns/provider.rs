@@ -73,8 +73,10 @@ fn rfc2136(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
             key.context("there is no --rfc2136-tsig-keyname: add it, or --rfc2136-insecure")?;
         let algorithm = flags.take("rfc2136-tsig-secret-alg")?;
         draft.publish.add("key", [key].into_iter().chain(algorithm));
+        flags.discard("rfc2136-tsig-secret");
         draft.note(format!(
-            "Set {SECRET_VARIABLE} to the TSIG secret, or add 'key_file FILE'."
+            "The value of --rfc2136-tsig-secret is never copied into the Corefile. Set \
+             {SECRET_VARIABLE} to the TSIG secret, or add 'key_file FILE'."
         ));
     }
     if flags.take_switch("rfc2136-use-tls")? {

@@ -88,6 +88,7 @@ fn ownership(
                 draft
                     .files
                     .add("adopt_key_file", ["/etc/provider/txt-encrypt-aes-key"]);
+                flags.discard("txt-encrypt-aes-key");
                 draft.note("Put the value of --txt-encrypt-aes-key into the 'adopt_key_file'.");
             }
         }

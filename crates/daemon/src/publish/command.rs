@@ -28,7 +28,9 @@ pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
                 show(
                     asker,
                     &body,
-                    vec![format!("{name} may delete the names that it holds")],
+                    vec![format!(
+                        "the publisher {name} will now carry out its held deletions"
+                    )],
                 );
                 0
             })
@@ -99,16 +101,18 @@ fn shown(zones: &[ToldZone]) -> Vec<String> {
             .filter(|it| it.state != "published")
             .count();
         let since = match (&told.elsewhere, &told.success) {
-            (Some(member), _) => format!("the member {member} publishes: ask there"),
+            (Some(member), _) => {
+                format!("published by the cluster member {member}: run this command there")
+            }
             (None, Some(success)) if told.failure.is_some() => {
-                format!("fails, last compared at {success}")
+                format!("failing, last synchronized at {success}")
             }
             (None, Some(success)) if left > 0 => format!(
-                "{left} of {} names left alone at {success}",
+                "{left} of {} names not published at {success}",
                 told.names.len()
             ),
-            (None, Some(success)) => format!("as it should be at {success}"),
-            (None, None) => "not seen yet".to_owned(),
+            (None, Some(success)) => format!("up to date at {success}"),
+            (None, None) => "not synchronized yet".to_owned(),
         };
         lines.push(format!("{} in {}: {since}", told.publisher, told.zone));
         if let Some(failure) = &told.failure {
@@ -152,7 +156,7 @@ mod tests {
         assert_eq!(
             shown(&[told]),
             [
-                "rfc2136 in example.org.: fails, last compared at 2026-01-01T00:00:00Z",
+                "rfc2136 in example.org.: failing, last synchronized at 2026-01-01T00:00:00Z",
                 "  no answer within 10s",
                 "  app.example.org.  manual since 2026-01-01T00:00:00Z  container app",
                 "    somebody has made it",

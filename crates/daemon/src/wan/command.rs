@@ -17,7 +17,9 @@ pub(crate) fn command(options: &Options, asker: &Asker) -> ExitCode {
             let families = ["wan4", "wan6"].map(|name| (name, &told[name]));
             let lines = match told["wan4"]["last_round"].is_null() {
                 true => vec![
-                    "no 'wan-address' is in effect, or its first round has not ended".to_owned(),
+                    "the public address is not known: 'wan-address' is not configured, or its \
+                     first lookup has not finished"
+                        .to_owned(),
                 ],
                 false => families.into_iter().flat_map(lines).collect(),
             };
@@ -37,12 +39,14 @@ fn lines((name, family): (&str, &Value)) -> Vec<String> {
     let since = family["since"].as_str().unwrap_or_default();
     let mut lines = vec![match family["address"].as_str() {
         Some(address) if family["quorum"] == true => format!("{name} is {address} since {since}"),
-        Some(address) => format!("{name} stays {address}: the last round had no quorum"),
+        Some(address) => {
+            format!("{name} stays {address}: too few servers agreed in the last lookup (no quorum)")
+        }
         None => format!("{name} is not known"),
     }];
     if let Some(pending) = family["pending"].as_str() {
         lines.push(format!(
-            "  a change to {pending} is pending: a later round has to confirm it"
+            "  a change to {pending} is pending: a later lookup has to confirm it"
         ));
     }
     for answer in family["answers"].as_array().into_iter().flatten() {

@@ -18,7 +18,7 @@ pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluste
     }
     if cluster.discovery_port == cluster.port {
         let message = format!(
-            "discovery_port and cluster_port are both {}: they need a port each",
+            "discovery_port and cluster_port are both {}: they must be different ports",
             cluster.port
         );
         scope.error_in(position, message);
@@ -37,8 +37,8 @@ pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluste
         .find(|address| is_exposed(*address));
     if let (Some(address), true) = (exposed, cluster.secrets.is_empty()) {
         let message = format!(
-            "clustering without a secret, and {address} is no private address: \
-             anybody who reaches it can join; set CLUSTER_SECRET"
+            "clustering without a secret, and {address} is not a private address: any host that \
+             reaches it can join; set CLUSTER_SECRET"
         );
         scope.sink.warn(position, message);
     }

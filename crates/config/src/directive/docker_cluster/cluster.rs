@@ -107,9 +107,8 @@ pub(super) fn read_property(
         "cluster_max_records" => cluster.max_records = read(words, values::max_records)?,
         "cluster_secret" => {
             return Err(words.error(
-                "cluster_secret does not belong in a file: \
-                 set the environment variable CLUSTER_SECRET, or name a file in \
-                 cluster_secret_file",
+                "cluster_secret is not allowed in the configuration file: set the environment \
+                 variable CLUSTER_SECRET, or name a file in cluster_secret_file",
             ));
         }
         _ => return Err(words.unknown_property()),

@@ -75,7 +75,7 @@ pub(crate) fn host_of_environment(
     let value = scope.variable("HOSTIP")?;
     let host = HostAddresses::parse(words(&value));
     Some(host.unwrap_or_else(|text| {
-        let message = format!("invalid HOSTIP env var: {text} (an address)");
+        let message = format!("invalid HOSTIP env var: {text} (expected an IP address)");
         scope.error_in(position, message);
         // The error keeps this from being used.
         HostAddresses::detected()

@@ -108,7 +108,7 @@ fn tool_like(text: &str) -> String {
 fn selector_doubt(text: &str, selector: &Selector) -> Option<String> {
     if let Some(key) = selector.keys().find(|key| key.contains(['{', '}', ':'])) {
         return Some(format!(
-            "no label is called '{key}': write the name of a label, as in traefik.enable=true or \
+            "'{key}' is not a label name: write the name of a label, as in traefik.enable=true or \
              com.docker.compose.project=shop"
         ));
     }
@@ -118,7 +118,7 @@ fn selector_doubt(text: &str, selector: &Selector) -> Option<String> {
             .all(|c| c.is_alphanumeric() || "-_".contains(c));
     is_word.then(|| {
         format!(
-            "it takes containers with a label '{text}'; for those of a service, write \
+            "this selects containers that have a label named '{text}'; to select a service, write \
              com.docker.compose.service={text}"
         )
     })
@@ -128,7 +128,7 @@ fn selector_doubt(text: &str, selector: &Selector) -> Option<String> {
 fn read_pattern(text: &str) -> Result<Pattern, String> {
     if is_tool(text) {
         return Err(format!(
-            "for the names of that tool, write 'names_of {text}'"
+            "to use the host names from that tool's labels, write 'names_of {text}'"
         ));
     }
     let mut parts = Vec::new();
@@ -162,7 +162,7 @@ fn read_pattern(text: &str) -> Result<Pattern, String> {
     let sample: String = sample.collect();
     let is_odd = |c: &char| c.is_ascii() && !c.is_ascii_alphanumeric() && !"-_.*".contains(*c);
     if let Some(odd) = sample.chars().find(is_odd) {
-        return Err(format!("'{odd}' is not allowed in the name of a host"));
+        return Err(format!("'{odd}' is not allowed in a host name"));
     }
     Name::from_host(&sample).map_err(|error| format!("{error}, as in {sample}"))?;
     Ok(pattern)
@@ -174,12 +174,16 @@ fn read_placeholder(text: &str) -> Result<Placeholder, String> {
         return match key {
             "" => Err("{label:} lacks a label, as in {label:app.name}".to_owned()),
             // Events of the engine say something else there.
-            "name" => {
-                Err("the label 'name' cannot be told from the name: write {container}".to_owned())
-            }
-            "image" => {
-                Err("the label 'image' cannot be told from the image: write {image}".to_owned())
-            }
+            "name" => Err(
+                "a label called 'name' cannot be used: for the container's name, write \
+                     {container}"
+                    .to_owned(),
+            ),
+            "image" => Err(
+                "a label called 'image' cannot be used: for the container's image, write \
+                     {image}"
+                    .to_owned(),
+            ),
             _ => Ok(Placeholder::Label(key.to_owned())),
         };
     }
@@ -211,13 +215,19 @@ fn doubt(pattern: &Pattern) -> Option<&'static str> {
     };
     if !end.contains('.') {
         Some(
-            "it has no fixed end, such as .home.arpa: whoever starts a container chooses any \
-             name",
+            "it has no fixed suffix, such as .home.arpa, so any user who can start a container \
+             can claim any name",
         )
     } else if end.ends_with(".local") {
-        Some("clients ask for names below .local by multicast, and not here: write .home.arpa")
+        Some(
+            "clients resolve .local names with multicast DNS and do not query this server: write \
+             .home.arpa",
+        )
     } else if pattern.has(&Placeholder::Service) && !tells_apart.any(|it| pattern.has(it)) {
-        Some("services of two projects may have one name: {service}.{project} tells them apart")
+        Some(
+            "services in two projects can have the same name: use {service}.{project} to \
+             distinguish them",
+        )
     } else {
         None
     }
@@ -242,10 +252,8 @@ fn error(
 }
 
 /// What may surprise about addresses of containers.
-const BRIDGES: &str = "target container: addresses in networks of the type bridge, which \
-                       containers have unless told otherwise, can be reached from this host \
-                       alone; write the names of networks that others reach, as in target \
-                       container lan";
+const BRIDGES: &str = "target container: addresses on bridge networks (Docker's default) are reachable only from \
+     this host; list networks that other hosts can reach, as in 'target container lan'";
 
 /// The placeholders, but for `{label:KEY}`.
 const PLACEHOLDERS: [Placeholder; 9] = [
@@ -315,8 +323,8 @@ mod tests {
             ("{service}.{project}.home.arpa", None),
             ("{container}.lan", None),
             ("{service}.{container}.lan", None),
-            ("{name}", Some("no fixed end")),
-            ("{label:x}", Some("no fixed end")),
+            ("{name}", Some("no fixed suffix")),
+            ("{label:x}", Some("no fixed suffix")),
             ("{container}.local", Some("multicast")),
             ("{service}.lan", Some("{service}.{project}")),
         ] {

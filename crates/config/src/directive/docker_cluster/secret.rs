@@ -22,16 +22,16 @@ pub enum ClusterSecret {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SecretError {
     /// The length is not that of a key.
-    #[error("{0} octets long, must be 16, 24 or 32")]
+    #[error("{0} bytes long, must be 16, 24 or 32")]
     NotKey(usize),
     /// Neither a key nor long enough for a passphrase.
-    #[error("{0} octets long")]
+    #[error("{0} bytes long")]
     TooShort(usize),
     /// A passphrase that is easy to guess.
-    #[error("the passphrase is {0} octets long, must be at least {MIN_PASSPHRASE}")]
+    #[error("the passphrase is {0} bytes long, must be at least {MIN_PASSPHRASE}")]
     WeakPassphrase(usize),
     /// Not the length of a key, and not UTF-8.
-    #[error("{0} octets that are neither a key nor UTF-8 text")]
+    #[error("{0} bytes that are neither a key nor UTF-8 text")]
     NotText(usize),
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum FileError {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// No line has anything in it.
-    #[error("there is no secret in it: {FILE_RULE}")]
+    #[error("the file contains no secret: {FILE_RULE}")]
     Empty,
     /// More than [`MAX_SECRETS`].
     #[error("more than {MAX_SECRETS} secrets: remove those that no member uses any more")]
@@ -151,8 +151,9 @@ pub(super) fn find(
             if secrets.iter().any(ClusterSecret::has_mark) {
                 scope.sink.warn(
                     place,
-                    "a secret begins with a byte order mark, which is a part of it: members with \
-                     the secret alone do not understand this one; save the file without the mark",
+                    "a secret begins with a byte order mark, which counts as part of the secret, \
+                     so members whose secret lacks it cannot talk to this one: save the file \
+                     without a byte order mark",
                 );
             }
             secrets
@@ -220,8 +221,8 @@ const MIN_PASSPHRASE: usize = 8;
 const MAX_SECRETS: usize = 16;
 
 /// What a file with secrets looks like.
-const FILE_RULE: &str =
-    "one secret a line, a key of 16, 24 or 32 octets or a passphrase of at least 8";
+const FILE_RULE: &str = "write one secret per line, either a key of 16, 24 or 32 bytes or a passphrase of at least 8 \
+     bytes";
 
 #[cfg(test)]
 mod tests {
@@ -269,7 +270,7 @@ mod tests {
         let secrets = read_lines(octets).expect_err("the last is short");
         assert_eq!(
             secrets.to_string(),
-            format!("line 6: 6 octets long: {FILE_RULE}")
+            format!("line 6: 6 bytes long: {FILE_RULE}")
         );
         let secrets = read_lines(&octets[..octets.len() - 7]).expect("three secrets");
         assert_eq!(

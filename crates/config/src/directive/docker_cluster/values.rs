@@ -102,7 +102,7 @@ pub(super) fn node_name(text: &str) -> Result<String, String> {
         return Ok(text.to_owned());
     }
     Err(format!(
-        "{text:?} (1 to {MAX_NODE_NAME} octets, without spaces and '#')"
+        "{text:?} (1 to {MAX_NODE_NAME} bytes, without spaces and '#')"
     ))
 }
 
@@ -154,13 +154,14 @@ pub(super) fn zones(text: &str) -> Result<Vec<Name>, String> {
     for item in words(text) {
         if item.starts_with("*.") {
             return Err(format!(
-                "{item} (a zone holds all names below it: write {})",
+                "{item} (a zone includes all names below it: write {})",
                 item.trim_start_matches("*.")
             ));
         }
         if item.parse::<IpNet>().is_ok() {
             return Err(format!(
-                "{item} (a name: addresses are judged by the names they answer with)"
+                "{item} (expected a zone name, not an address: PTR records are filtered by the \
+                 name that they point to)"
             ));
         }
         zones.extend(zones_of(item).map_err(|error| error.to_string())?);
@@ -202,7 +203,7 @@ fn hold(text: &str, longest: Duration, shown: &str) -> Result<Duration, String> 
 /// restriction.
 fn not_empty<T>(text: &str, items: Vec<T>) -> Result<Vec<T>, String> {
     if items.is_empty() {
-        return Err(format!("{text:?} (a list of nothing)"));
+        return Err(format!("{text:?} (the list is empty)"));
     }
     Ok(items)
 }

@@ -267,7 +267,8 @@ fn name_clients(words: &Words<'_>, token: &Token, error: ConfigError) -> ConfigE
     let lower = token.text.to_ascii_lowercase();
     let remedy = match lower.as_str() {
         "*" | "all" | "everybody" | "everyone" | "public" | "world" => {
-            "write 'any' for every client, strangers too, or 'local' for those of local networks"
+            "write 'any' for every client, including those on the internet, or 'local' for \
+             clients on local networks"
         }
         "internal" | "lan" | "localnet" | "localnets" | "private" => {
             "write 'local' for clients of local networks"

@@ -78,9 +78,9 @@ impl Upstream {
             let scheme = text.split_once("://").map_or("", |(scheme, _)| scheme);
             let remedy = match (transport, path) {
                 (UpstreamTransport::Https, "" | "dns-query") => {
-                    format!("/dns-query is asked anyway: write {scheme}://{server}")
+                    format!("/dns-query is always used: write {scheme}://{server}")
                 }
-                (UpstreamTransport::Https, _) => "only /dns-query can be asked".to_owned(),
+                (UpstreamTransport::Https, _) => "only the path /dns-query is supported".to_owned(),
                 _ => format!("write {scheme}://{server}"),
             };
             return Err(format!(
@@ -115,7 +115,7 @@ impl Upstream {
             Ok(text) => {
                 let count = nameservers(&text).len();
                 if count == 0 {
-                    let message = format!("'{}' names no server", path.display());
+                    let message = format!("'{}' lists no name server", path.display());
                     sink.warn(position, message);
                 }
                 count
@@ -348,9 +348,9 @@ mod tests {
             ("https://1.1.1.1/", "paths are not allowed"),
             (
                 "https://1.1.1.1/dns-query",
-                "/dns-query is asked anyway: write https://1.1.1.1",
+                "/dns-query is always used: write https://1.1.1.1",
             ),
-            ("https://1.1.1.1/x", "only /dns-query can be asked"),
+            ("https://1.1.1.1/x", "only the path /dns-query is supported"),
             (
                 "tls://1.1.1.1@dns.example",
                 "write tls://1.1.1.1%dns.example",

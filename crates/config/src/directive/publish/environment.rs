@@ -166,8 +166,8 @@ pub(crate) fn of_environment(
         let state = owner.map_or("is not set", |_| "has the default value");
         let message = format!(
             "{} {state}: hosts that share a zone delete each other's names unless each has its \
-             own; before you change it, run 'portolan publish --withdraw', or the records of the \
-             old owner stay",
+             own; before you change it, run 'portolan publish --withdraw', or the old owner's \
+             records are left behind",
             variable("owner-id")
         );
         sink.warn(&position, message);
@@ -199,7 +199,8 @@ fn publisher(
         values::server(&host, DEFAULT_PORT).map_err(|error| one.invalid("host", &error))?;
     if let Some(port) = one.text("port") {
         let port = port.parse().ok().filter(|port| *port != 0);
-        server.port = port.ok_or_else(|| one.invalid("port", "a port is 1 to 65535"))?;
+        server.port =
+            port.ok_or_else(|| one.invalid("port", "the port must be from 1 to 65535"))?;
     }
     publish.servers.push(server);
     let zone = one.text("zone").ok_or_else(|| one.missing("zone"))?;
@@ -225,11 +226,12 @@ fn publisher(
     let base = base_asked.unwrap_or(base);
     publish.backoff = (base, max_asked.unwrap_or(max).max(base));
     if let Some(flag) = all.text("dry-run") {
-        publish.dry_run = truth(&flag).ok_or_else(|| all.invalid("dry-run", "true or false"))?;
+        publish.dry_run =
+            truth(&flag).ok_or_else(|| all.invalid("dry-run", "expected true or false"))?;
     }
     let port = all.text("health-port").map(|port| {
         let port = port.parse().ok();
-        port.ok_or_else(|| all.invalid("health-port", "a port, or 0 for none"))
+        port.ok_or_else(|| all.invalid("health-port", "expected a port, or 0 for none"))
     });
     let port = port.transpose()?.unwrap_or(8080);
     publish.health_port = Some(port).filter(|port| *port != 0);
@@ -242,7 +244,7 @@ fn key(one: &Variables<'_>) -> Result<Option<PublishKey>, String> {
         return Ok(None);
     };
     let name = tsig::name_of(&name);
-    let name = name.ok_or_else(|| one.invalid("tsig-key", "it is no name"))?;
+    let name = name.ok_or_else(|| one.invalid("tsig-key", "not a valid domain name"))?;
     let algorithm = one.text("tsig-alg").map(|text| text.parse::<Algorithm>());
     let algorithm = algorithm.transpose();
     let algorithm = algorithm.map_err(|error| one.invalid("tsig-alg", &error.to_string()))?;
@@ -256,8 +258,8 @@ fn key(one: &Variables<'_>) -> Result<Option<PublishKey>, String> {
         (None, None) => Err(one.missing("tsig-secret-file")),
         (Some(secret), None) => {
             let secret = tsig::decode(secret.trim());
-            let secret =
-                secret.ok_or_else(|| one.invalid("tsig-secret", "it is not in base 64"))?;
+            let secret = secret
+                .ok_or_else(|| one.invalid("tsig-secret", "the value is not valid base64"))?;
             Ok(Some(PublishKey {
                 key: Key::new(named.name, named.algorithm, &secret),
                 file: None,
@@ -356,7 +358,7 @@ impl Variables<'_> {
         };
         let time = SignedDuration::parse(&text).ok();
         let time = time.and_then(SignedDuration::non_negative);
-        let time = time.ok_or_else(|| self.invalid(flag, "a time is written as in 30s"))?;
+        let time = time.ok_or_else(|| self.invalid(flag, "expected a duration such as 30s"))?;
         let time = bounds.check(what, time);
         time.map(Some).map_err(|error| self.invalid(flag, &error))
     }

@@ -77,7 +77,7 @@ impl PublishProvider {
         }
         let names: Vec<&str> = providers.iter().map(|provider| provider.name()).collect();
         Err(format!(
-            "'{property}' is for {}, not for {}: leave it out",
+            "'{property}' is for {}, not for {}: remove it",
             names.join(" and "),
             self.name()
         ))
@@ -109,7 +109,7 @@ pub(super) fn read_addresses(
         .parse()
         .is_ok_and(|it: IpAddr| it.is_loopback());
     if publish.provider.variable().is_some() && !url.is_encrypted && !is_local {
-        return Err(words.error("the token would cross the network in the clear: write https://"));
+        return Err(words.error("the token would cross the network unencrypted: write https://"));
     }
     publish.url = Some(url);
     words.end()
@@ -190,7 +190,10 @@ fn prefix(text: &str) -> Result<String, String> {
     let is_good = |it: &&str| it.contains(TYPE) && label(&it.replace(TYPE, "cname")).is_ok();
     let good = text.strip_suffix('.').filter(is_good).map(str::to_owned);
     good.ok_or_else(|| {
-        format!("write one label with the type and a final dot, as in portolan-{TYPE}.")
+        format!(
+            "write one label that contains the type placeholder and ends with a dot, as in \
+             portolan-{TYPE}."
+        )
     })
 }
 
@@ -203,7 +206,8 @@ fn suffix(text: &str) -> Result<String, String> {
     match has_type && longest.split('.').all(|it| label(it).is_ok()) {
         true => Ok(text.to_owned()),
         false => Err(format!(
-            "write the type behind one of - _ . and no final dot, as in -portolan-{TYPE}"
+            "write the type placeholder after '-', '_' or '.', without a final dot, as in \
+             -portolan-{TYPE}"
         )),
     }
 }

@@ -79,7 +79,7 @@ impl AdoptKey {
         match is_key {
             true => Ok(Self(octets)),
             false => Err(format!(
-                "{}: an AES key has 32 octets, as they are or in base 64",
+                "{}: an AES key must be 32 bytes, raw or in base64",
                 path.display()
             )),
         }
@@ -114,7 +114,7 @@ impl PublishKey {
 pub(super) fn named(words: &mut Words<'_>) -> Result<Named, ConfigError> {
     let name = words.expect()?;
     let parsed = tsig::name_of(&name.text);
-    let parsed = parsed.ok_or_else(|| words.error("the name of the key is no name"))?;
+    let parsed = parsed.ok_or_else(|| words.error("the key name is not a valid domain name"))?;
     let algorithm = words.take().map(|token| {
         let algorithm = token.text.parse::<Algorithm>();
         algorithm.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
@@ -151,8 +151,8 @@ pub(super) fn key(
         }));
     }
     let Some((token, named)) = named else {
-        let message = "there is no key: whoever may send from this address may change the zone; \
-                       write 'key_file FILE'";
+        let message = "there is no key, so updates are not authenticated and any sender with this \
+                       host's address can change the zone; write 'key_file FILE'";
         scope.sink.warn(&directive.name.position, message);
         return Ok(None);
     };
@@ -165,7 +165,7 @@ pub(super) fn key(
     let secret = tsig::decode(text.trim()).ok_or_else(|| {
         error(
             &token,
-            format!("the variable {variable} is no secret in base 64"),
+            format!("the variable {variable} does not contain a valid base64 secret"),
         )
     })?;
     Ok(Some(PublishKey {
@@ -205,7 +205,7 @@ pub(super) fn token(
         }),
     };
     let secret = bare_token(&text.map_err(error)?);
-    let message = "the token is empty, or more than one word: give the token alone";
+    let message = "the token is empty, or more than one word: give only the token";
     let secret = secret.ok_or_else(|| error(message.to_owned()))?;
     Ok(PublishToken { secret, file })
 }
@@ -231,7 +231,7 @@ pub(super) fn of_file(path: &Path, named: Option<Named>) -> Result<Key, String> 
     let text = key_file::read_text(path).map_err(|error| format!("{shown}: {error}"))?;
     if let Some(secret) = tsig::decode(text.trim()) {
         let named = named.ok_or_else(|| {
-            format!("{shown} has a secret alone: write 'key NAME' with the name of the key")
+            format!("{shown} contains only a secret: write 'key NAME' with the name of the key")
         })?;
         return Ok(Key::new(named.name, named.algorithm, &secret));
     }
@@ -253,7 +253,7 @@ fn warn_of_readers(scope: &mut Scope<'_>, token: &Token, path: &Path) {
     let mode = std::fs::metadata(path).map(|file| file.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o004 != 0) {
         let shown = path.display();
-        let message = format!("everybody on this host can read {shown}: chmod o-r {shown}");
+        let message = format!("all users on this host can read {shown}: run chmod o-r {shown}");
         scope.sink.warn(&token.position, message);
     }
 }

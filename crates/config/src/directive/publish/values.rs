@@ -54,7 +54,8 @@ impl Bounds {
 pub(super) fn server(text: &str, default_port: u16) -> Result<PublishServer, String> {
     let wrong = || {
         format!(
-            "'{text}' is no server: write an address or a name, as in 192.0.2.53 or ns.example.org:5300"
+            "'{text}' is not a valid server: write an address or a name, as in 192.0.2.53 or \
+             ns.example.org:5300"
         )
     };
     let (host, port) = match (text.parse::<IpAddr>(), split_host_port(text)) {
@@ -75,8 +76,8 @@ pub(super) fn server(text: &str, default_port: u16) -> Result<PublishServer, Str
 pub(super) fn owner(text: &str) -> Result<String, String> {
     if text == "default" {
         return Err(
-            "the owner 'default' is that of everybody who has not chosen one: write \
-                    another name"
+            "the owner 'default' is shared by all installations that have not chosen an owner: \
+             write a unique name"
                 .to_owned(),
         );
     }
@@ -139,7 +140,11 @@ pub(super) const TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
 pub(super) fn rtype(text: &str) -> Result<Rtype, String> {
     let rtype = text.parse::<Rtype>().ok();
     let known = rtype.filter(|rtype| TYPES.contains(rtype) || *rtype == Rtype::PTR);
-    known.ok_or_else(|| format!("'{text}' is not published: A, AAAA, CNAME and PTR are"))
+    known.ok_or_else(|| {
+        format!(
+            "'{text}' records cannot be published: the supported types are A, AAAA, CNAME and PTR"
+        )
+    })
 }
 
 /// Some addresses.
@@ -148,7 +153,7 @@ pub(super) fn network(text: &str) -> Result<PublishNetwork, String> {
         "any" => Ok(PublishNetwork::Any),
         "public" => Ok(PublishNetwork::Public),
         _ => parse_range(text).map(PublishNetwork::Net).ok_or_else(|| {
-            format!("'{text}' is no network: write one as in 192.0.2.0/24, public or any")
+            format!("'{text}' is not a valid network: write one as in 192.0.2.0/24, public or any")
         }),
     }
 }
@@ -177,7 +182,9 @@ pub(super) fn limit(text: &str) -> Result<PublishLimit, String> {
         }
         None => text.parse().ok().map(PublishLimit::Count),
     };
-    limit.ok_or_else(|| format!("invalid max_delete: {text} (a share such as 50%, or a number)"))
+    limit.ok_or_else(|| {
+        format!("invalid max_delete: {text} (a percentage such as 50%, or a number)")
+    })
 }
 
 /// Whose records are taken over.

@@ -127,7 +127,8 @@ fn read_data(words: &mut Words<'_>) -> Result<OptionData, ConfigError> {
     if let Some(digits) = text.strip_prefix("0x") {
         let octets = octets_of(digits).ok_or_else(|| {
             words.error(format!(
-                "invalid data {text:?}: 0x is followed by two digits or letters a to f for each octet"
+                "invalid data {text:?}: 0x must be followed by two hexadecimal digits for each \
+                 byte"
             ))
         })?;
         return Ok(OptionData::Octets(octets));

@@ -23,7 +23,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Key>, String> {
 /// Reads a text that is not too long.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let octets = file::read(path, MOST_OCTETS).map_err(|error| match error.kind() {
-        ErrorKind::FileTooLarge => format!("larger than {MOST_OCTETS} octets"),
+        ErrorKind::FileTooLarge => format!("larger than {MOST_OCTETS} bytes"),
         _ if file::is_not_regular(&error) => "not a regular file".to_owned(),
         _ => format!("cannot read the keys: {error}"),
     })?;
@@ -44,7 +44,7 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
         if word != "key" || brace != "{" {
             return Err(wrong("expected a key"));
         }
-        let name = name_of(&name).ok_or_else(|| wrong("a key without a name"))?;
+        let name = name_of(&name).ok_or_else(|| wrong("the key has no name"))?;
         let (mut algorithm, mut secret) = (Algorithm::default(), None);
         loop {
             let (property, value) = match next() {
@@ -61,10 +61,10 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
                         parsed.map_err(|error| wrong(&format!("the algorithm is {error}")))?;
                 }
                 "secret" => secret = decode(&value),
-                _ => return Err(wrong("a key has an algorithm and a secret")),
+                _ => return Err(wrong("a key needs an algorithm and a secret")),
             }
         }
-        let secret = secret.ok_or_else(|| wrong("no secret in base 64"))?;
+        let secret = secret.ok_or_else(|| wrong("the secret is not valid base64"))?;
         keys.push(Key::new(name, algorithm, &secret));
     }
     if keys.is_empty() {
@@ -135,7 +135,7 @@ mod tests {
         for (text, line, expected) in [
             ("", 1, "there is no key"),
             ("\nzone \"x\" {};", 2, "expected a key"),
-            ("key \"x\" {\n secret \"c2VjcmV\";\n};", 1, "base 64"),
+            ("key \"x\" {\n secret \"c2VjcmV\";\n};", 1, "base64"),
             ("key \"x\" { secret", 1, "'}' is missing"),
             (
                 "key \"x\" { algorithm c2VjcmV0; }",
@@ -145,7 +145,7 @@ mod tests {
             (
                 "key \"x\" { c2VjcmV0 x; }",
                 1,
-                "has an algorithm and a secret",
+                "needs an algorithm and a secret",
             ),
             ("key \"", 1, "expected a key"),
         ] {
