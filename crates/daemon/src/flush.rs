@@ -212,7 +212,7 @@ mod tests {
             ("name=%+4", "name: invalid percent-encoding"),
             ("name=%ff", "name: invalid percent-encoding"),
             ("name=a&name=b", "name is given twice"),
-            ("name=a&type=NOPE", "type: \"NOPE\" is none"),
+            ("name=a&type=NOPE", "type: \"NOPE\" is not a record type"),
             ("name=a&below=1", "below: \"1\" is neither"),
             ("name=a&bellow=true", "unknown parameter \"bellow\""),
         ] {

@@ -155,7 +155,7 @@ impl<'a> Route<'a> {
             reached(
                 name,
                 position,
-                format!("only for CNAME targets and delegations in a local zone: {held}"),
+                format!("CNAME targets and delegations of a local zone only: {held}"),
             )
         };
         if taken.iter().all(is_in_zone) {

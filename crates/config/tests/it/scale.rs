@@ -37,7 +37,7 @@ fn a_covered_forward_is_found_in_a_large_block() {
         panic!("{warnings:?}");
     };
     assert_eq!(only.position.line, 50_002);
-    assert!(only.message.contains("at Corefile:9:1 takes"), "{only}");
+    assert!(only.message.contains("at Corefile:9:1 already"), "{only}");
 }
 
 #[test]

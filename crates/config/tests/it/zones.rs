@@ -190,7 +190,7 @@ fn forward_behind_a_zone_is_for_what_the_zone_leads_to() {
         "{file}"
     );
     assert!(
-        forward.starts_with("forward only for CNAME targets and delegations"),
+        forward.starts_with("forward CNAME targets and delegations"),
         "{forward}"
     );
 }
