@@ -38,7 +38,7 @@ if (names) {
 
 // What the server says each second goes into the figures. All else is taken from the same page,
 // fetched anew, once something has changed, and as the chart moves on.
-const parts = ["state", "coast", "lists"].filter((id) => document.getElementById(id));
+const parts = ["state", "chart", "lists"].filter((id) => document.getElementById(id));
 let events;
 let said;
 let due = 0;
@@ -73,9 +73,16 @@ function soon() {
 
 function tell(status) {
   const figures = document.querySelectorAll("[data-field]");
+  let sum = 0;
   for (const figure of figures) {
-    const value = status[figure.dataset.field];
+    let value = status[figure.dataset.field];
     if (value === null) return soon();
+    if (figure.dataset.unit === " %") {
+      // Rounding the running sum makes the percentages add up to 100.
+      const before = Math.round(sum);
+      sum += value;
+      value = Math.round(sum) - before;
+    }
     const digits = figure.dataset.unit === " %" || value >= 9.95 ? 0 : 1;
     figure.textContent = value.toFixed(digits) + figure.dataset.unit;
   }

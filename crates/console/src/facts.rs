@@ -341,7 +341,7 @@ impl KubernetesTrouble {
             ),
             None => (
                 "kubernetes_away",
-                format!("Kubernetes ({cluster}) is away."),
+                format!("Kubernetes ({cluster}) is unreachable."),
                 format!("{:.280}.", capital(detail)),
             ),
         }
@@ -375,8 +375,10 @@ impl ZoneFacts {
     /// What to do if it is not there.
     pub(crate) fn remedy(&self) -> &'static str {
         match &*self.directive.name {
-            "secondary" => "See whether its primary runs, and lets this host transfer it.",
-            _ => "The log says what is wrong with its file.",
+            "secondary" => {
+                "Check that the primary is running and allows zone transfers to this host."
+            }
+            _ => "See the log for the error in the zone file.",
         }
     }
 }

@@ -74,13 +74,13 @@ impl Facts {
     fn before_names(&self) -> Option<Finding> {
         let name = &self.name;
         if self.block.is_none() {
-            let title = format!("No server block is for {name}.");
+            let title = format!("No server block matches {name}.");
             if let Some(suspect) = self.main_suspect() {
                 let (_, text, remedy) = self.accuse(suspect);
                 let text = format!("{text} {}", self.effect());
                 return Some(Finding::new("no_block", title, text).or(remedy));
             }
-            let remedy = "Add a block for it, or for \".\".";
+            let remedy = "Add a server block for the zone of this name, or for \".\".";
             return Some(Finding::new("no_block", title, self.effect()).or(remedy));
         }
         if matches!(&*self.rtype, "AXFR" | "IXFR") && self.decider.is_none() {
@@ -102,7 +102,7 @@ impl Facts {
         if self.zone.is_some() || is_table(&decider.name) || is_last(&decider.name) {
             return None;
         }
-        let text = format!("{} says so.", decider.phrase());
+        let text = format!("The answer comes from {}.", decider.phrase());
         Some(Finding::new("directive", self.answer_title(), text))
     }
 
@@ -120,7 +120,7 @@ impl Facts {
                     way.push(alias.clone());
                 }
                 let title = format!("{name} is an alias that leads back to itself.");
-                let text = format!("The way is {}. {}", way.join(", "), self.effect());
+                let text = format!("The CNAME chain is {}. {}", way.join(", "), self.effect());
                 let found = Finding::new("alias_loop", title, text);
                 Some(match self.owners.first() {
                     Some(owner) => {
@@ -137,11 +137,14 @@ impl Facts {
             Known::OtherTypes(types) if types.is_empty() => Some(Finding::new(
                 "other_type",
                 self.answer_title(),
-                "It has no address for now either.",
+                "The name exists, but currently has no address.",
             )),
             Known::OtherTypes(types) => {
                 let title = format!("{name} has no {} record.", self.rtype);
-                let text = format!("It has {}, so an empty answer is right.", all(types));
+                let text = format!(
+                    "The name has only {} records, so the answer is empty.",
+                    all(types)
+                );
                 Some(Finding::new("other_type", title, text))
             }
             Known::Records => Some(self.known_records()),
@@ -153,25 +156,25 @@ impl Facts {
         let title = self.answer_title();
         if let (Some(left), [owner]) = (self.lingers, &self.owners[..]) {
             let seconds = left.as_secs().max(1);
-            let title = format!("{} for {seconds} s more.", title.trim_end_matches('.'));
+            let title = format!("{} for another {seconds} s.", title.trim_end_matches('.'));
             let text = format!("{} has stopped.", capital(&owner.phrase()));
             return Finding::new("lingers", title, text);
         }
         if let Some((owner, before)) = &self.covered {
             let text = format!(
-                "{} {} is not heard, because {before} comes first.",
+                "{} {} is shadowed by {before}, which runs first.",
                 self.says_so(""),
                 capital(&owner.phrase()),
             );
             let first = self.owners.first();
             let is_line = first.is_some_and(|owner| owner.line.is_some());
-            let what = if is_line { "line" } else { "other" };
-            let remedy = format!("Remove the {what} if the {} is meant.", kind(owner));
+            let what = if is_line { "line" } else { "other record" };
+            let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
             return Finding::new("covered", title, text).or(remedy);
         }
         match &self.wildcard {
             Some(wildcard) => {
-                let by = format!(", by the wildcard {wildcard}");
+                let by = format!(", through the wildcard {wildcard}");
                 Finding::new("wildcard", title, self.says_so(&by))
             }
             None => Finding::new("known", title, self.says_so("")),
@@ -181,7 +184,7 @@ impl Facts {
     /// Who almost has the name, or had it.
     fn almost_known(&self) -> Option<Finding> {
         let effect = self.effect();
-        let title = format!("Nobody here knows {}.", self.name);
+        let title = format!("{} is not a local name.", self.name);
         let found = |cause, text: String| {
             let text = format!("{text} {effect}");
             Finding::new(cause, title.clone(), text.trim())
@@ -197,13 +200,14 @@ impl Facts {
                 is_member_away,
             } = gone;
             let had = format!(
-                "{} had it until {} ago",
+                "{} had this name until {} ago",
                 capital(&owner.phrase()),
                 age(*ago)
             );
             return Some(if *is_member_away {
-                let text = format!("{had}, and {} is away.", owner.host);
-                found("member_away", text).or(format!("See whether {} runs.", owner.host))
+                let text = format!("{had}, and {} is unreachable.", owner.host);
+                found("member_away", text)
+                    .or(format!("Check that Portolan is running on {}.", owner.host))
             } else {
                 found("removed", format!("{had}."))
             });
@@ -215,30 +219,33 @@ impl Facts {
         if let Some(away) = self.docker_away {
             let away = age(away);
             let text =
-                format!("Docker has been away for {away}, so a new container would not be seen.");
+                format!("Docker has been unreachable for {away}, so new containers are not seen.");
             // The remedy depends on the cause, and comes with the related problem.
             return Some(found("docker_away", text));
         }
         let slip = self.close.iter().find(|(_, is_slip)| *is_slip);
         let slip = slip.filter(|_| self.kept.is_none());
-        slip.map(|(close, _)| found("misspelled", format!("Close to it is {close}.")))
+        slip.map(|(close, _)| found("misspelled", format!("Did you mean {close}?")))
     }
 
     /// What becomes of a name that nobody here has ever had.
     fn unknown(&self) -> Finding {
         let (name, effect) = (&self.name, self.effect());
-        let nobody = format!("Nobody here knows {name}.");
+        let not_local = format!("{name} is not a local name.");
         if let Some(decider) = self.decider.as_ref().filter(|it| is_last(&it.name)) {
-            let title = format!("{name} is whoever asks.");
-            let text = format!("{} answers all that nobody knows.", decider.phrase());
+            let title = format!("{name} resolves to the client's own address.");
+            let text = format!(
+                "{} answers queries for all unknown names.",
+                decider.phrase()
+            );
             return Finding::new("whoami", title, text);
         }
         if self.is_refused {
             let client = &self.client;
-            let text = format!("{client} may not have it looked up, and gets REFUSED.");
+            let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
             let forward = told("forward", &self.forward).phrase();
-            let remedy = format!("Add its network to allow_from of {forward}.");
-            return Finding::new("client_refused", nobody, text).or(remedy);
+            let remedy = format!("Add the client's network to allow_from of {forward}.");
+            return Finding::new("client_refused", not_local, text).or(remedy);
         }
         if self.is_special {
             let (title, text) = special::reason(name);
@@ -251,27 +258,28 @@ impl Facts {
             return self.asked_upstream();
         }
         let Some(decider) = &self.decider else {
-            let text = format!("Nobody here knows it, and there is nobody else to ask. {effect}");
-            let remedy = "Add forward, or take fallthrough away.";
+            let text =
+                format!("It is not a local name, and no upstream is configured for it. {effect}");
+            let remedy = "Add forward to the server block, or remove fallthrough.";
             return Finding::new("nowhere", self.answer_title(), text).or(remedy);
         };
-        let decides = format!("{} lets no unknown name pass.", decider.phrase());
+        let decides = format!("{} has no fallthrough for this name.", decider.phrase());
         let remedy = self.way_to_upstreams(decider);
         if self.heard == Heard::Nothing {
             let title = format!("{name} gets no answer.");
-            let text = format!("Nobody here knows it, and {decides}");
+            let text = format!("It is not a local name, and {decides}");
             return Finding::new("dropped", title, text).or(remedy);
         }
-        Finding::new("unknown", nobody, format!("{decides} {effect}")).or(remedy)
+        Finding::new("unknown", not_local, format!("{decides} {effect}")).or(remedy)
     }
 
     /// All that has to change for upstreams to be asked about a name that `decider` stops.
     fn way_to_upstreams(&self, decider: &Told) -> String {
         // A pool has no such property: it lets names pass as soon as a stage is behind it.
         if decider.name == "pool" && self.lacks_forward {
-            return "Add forward to the server block to have upstreams asked.".to_owned();
+            return "Add forward to the server block to resolve unknown names upstream.".to_owned();
         }
-        let mut places = vec!["there".to_owned()];
+        let mut places = vec![format!("to {}", decider.phrase())];
         let further = self.further_deciders.iter();
         places.extend(further.map(|it| format!("to {}", it.phrase())));
         let forward = match self.lacks_forward {
@@ -279,7 +287,7 @@ impl Facts {
             false => "",
         };
         format!(
-            "Add fallthrough {}{forward} to have upstreams asked.",
+            "Add fallthrough {}{forward} to resolve unknown names upstream.",
             all(&places)
         )
     }
@@ -287,16 +295,21 @@ impl Facts {
     /// What the cache answers.
     fn kept_by_cache(&self, remaining: Option<u32>, is_failure: bool) -> Finding {
         let until = match remaining {
-            Some(seconds) => format!("and the cache keeps it for {seconds} s more."),
-            None => "some time ago, and none has answered since.".to_owned(),
+            Some(seconds) => format!("is cached for another {seconds} s."),
+            None => {
+                "has expired, but is served from the cache until an upstream answers.".to_owned()
+            }
         };
         if is_failure {
-            let title = format!("{} fails.", self.name);
-            let text = format!("No upstream had an answer, {until}");
+            let title = format!("The lookup of {} fails.", self.name);
+            let text = format!("No upstream answered. The failure {until}");
             return Finding::new("failed", title, text);
         }
-        let text = format!("An upstream said so, {until}");
-        let remedy = format!("portolan flush {}, if that is old.", self.name);
+        let text = format!("The answer came from an upstream and {until}");
+        let remedy = format!(
+            "If the answer is out of date, run portolan flush {}",
+            self.name
+        );
         let is_denied = matches!(&self.heard, Heard::Response { values, .. } if values.is_empty());
         let cause = if is_denied { "denied" } else { "cached" };
         Finding::new(cause, self.answer_title(), text).or(remedy)
@@ -308,9 +321,9 @@ impl Facts {
         if let Heard::Response { code, .. } = &self.heard {
             let text = match (&self.forward_failure, &**code) {
                 (Some(failure), _) => {
-                    format!("No upstream has an answer: {failure}. {}", self.effect())
+                    format!("No upstream answered: {failure}. {}", self.effect())
                 }
-                (None, "NOERROR" | "NXDOMAIN") => "An upstream says so.".to_owned(),
+                (None, "NOERROR" | "NXDOMAIN") => "The answer comes from an upstream.".to_owned(),
                 (None, code) => format!("An upstream answered {code}."),
             };
             return Finding::new("forwarded", self.answer_title(), text);
@@ -321,23 +334,31 @@ impl Facts {
         });
         if let Some(failures) = failures.collect::<Option<Vec<String>>>() {
             let text = format!("{}, so clients get SERVFAIL.", all(&failures));
-            let many = if failures.len() > 1 { "them" } else { "it" };
+            let many = if failures.len() > 1 {
+                "upstreams"
+            } else {
+                "upstream"
+            };
             let is_unreachable = |failure: &String| {
                 let mut causes = ["refuses", "times out", "cannot be reached"].iter();
                 causes.any(|cause| failure.ends_with(cause))
             };
             // For other causes, the problem in the registry has the remedy.
             let remedy = match failures.iter().all(is_unreachable) {
-                true => format!("See whether this host reaches {many}."),
-                false => "portolan status shows the cause and the remedy.".to_owned(),
+                true => format!("Check that this host can reach the {many}."),
+                false => "Run portolan status to see the cause and the fix.".to_owned(),
             };
-            return Finding::new("no_upstream", format!("{name} fails."), text).or(remedy);
+            return Finding::new("no_upstream", format!("The lookup of {name} fails."), text)
+                .or(remedy);
         }
         let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
         let text = match &order[..] {
             [] => String::new(),
-            [only] => format!("{only} is asked."),
-            [first, then @ ..] => format!("{first} is asked first, then {}.", then.join(", then ")),
+            [only] => format!("The query is sent to {only}."),
+            [first, then @ ..] => format!(
+                "The query is sent to {first} first, then to {}.",
+                then.join(", then to ")
+            ),
         };
         Finding::new("forwarded", format!("{name} is looked up upstream."), text)
     }
@@ -350,49 +371,49 @@ impl Facts {
         match &suspect.why {
             Suspicion::Stopped if suspect.owner.kind == "service" => (
                 "stopped",
-                format!("{has} it, and none of its tasks runs."),
-                format!("docker service ps {container} tells why."),
+                format!("{has} this name, but none of its tasks is running."),
+                format!("Run docker service ps {container} to see why."),
             ),
             Suspicion::Stopped => (
                 "stopped",
-                format!("{has} it, and is stopped."),
-                format!("docker start {container}"),
+                format!("{has} this name, but is stopped."),
+                format!("Run docker start {container}"),
             ),
             Suspicion::Unhealthy => (
                 "unhealthy",
-                format!("{has} it, and is not healthy."),
-                format!("docker inspect {container} tells why."),
+                format!("{has} this name, but is not healthy."),
+                format!("Run docker inspect {container} to see why."),
             ),
             Suspicion::WrongLabel { label, right } => (
                 "wrong_label",
-                format!("{has} it in {label}, a label that is not read."),
+                format!("{has} this name in {label}, a label that is not read."),
                 match &**label {
                     "com.docker.compose.service" => format!(
-                        "Give it the label {right}={name}, or name every service: add \
+                        "Add the label {right}={name}, or name every service: add \
                          \"names {{service}}.{{project}}.ZONE\" to docker-cluster."
                     ),
-                    _ => format!("Give it the label {right}={name}."),
+                    _ => format!("Add the label {right}={name}."),
                 },
             ),
             Suspicion::OnlyPublished { right } => (
                 "only_published",
-                format!("{has} it in a label for other servers."),
-                format!("To have it answered here too, add the label {right}={name}."),
+                format!("{has} this name in a label that only publishes it to other DNS servers."),
+                format!("To serve the name here too, add the label {right}={name}."),
             ),
             Suspicion::BadName { text } => (
                 "bad_name",
-                format!("{has} \"{text}\" in its label, which is no name."),
-                format!("Write {name}."),
+                format!("{has} \"{text}\" in its label, which is not a valid DNS name."),
+                format!("Change the label to {name}."),
             ),
             Suspicion::RuleNotRead { written } => (
                 "rule_not_read",
-                format!("{has} it in a rule for Traefik, and rules are not read."),
+                format!("{has} this name in a Traefik rule, but Traefik labels are not read."),
                 format!("Add traefik_labels to docker-cluster ({written})."),
             ),
             Suspicion::NotSelected { written, labels } => (
                 "not_selected",
                 format!(
-                    "{} would have it, and \"only\" leaves it out.",
+                    "{} has this name, but the \"only\" filter excludes it.",
                     capital(&who)
                 ),
                 format!(
@@ -402,17 +423,19 @@ impl Facts {
             ),
             Suspicion::BadLine { fault } => (
                 "bad_line",
-                format!("{has} it, and {fault}."),
-                "Mend the line.".to_owned(),
+                format!("{has} this name, but {fault}."),
+                "Fix that line.".to_owned(),
             ),
             Suspicion::NoAddress => (
                 "no_address",
-                format!("{has} it, and this host has no address to give."),
-                "Set HOSTIP.".to_owned(),
+                format!("{has} this name, but the address of this host is unknown."),
+                "Set HOSTIP to the address of this host.".to_owned(),
             ),
-            Suspicion::LeftOut { cause, why, remedy } => {
-                (cause, format!("{has} it, and {why}."), (*remedy).to_owned())
-            }
+            Suspicion::LeftOut { cause, why, remedy } => (
+                cause,
+                format!("{has} this name, but {why}."),
+                (*remedy).to_owned(),
+            ),
             Suspicion::OtherBlock(other) => self.other_block(&suspect.owner, other),
         }
     }
@@ -420,7 +443,7 @@ impl Facts {
     /// Returns the cause, a sentence and a remedy for a name that `owner` has in another block.
     fn other_block(&self, owner: &Owner, other: &Told) -> (&'static str, String, String) {
         let (who, other) = (capital(&owner.short()), quoted(other).phrase());
-        let has = format!("{who} has it in the server block {other}");
+        let has = format!("{who} has this name in the server block {other}");
         let Some(asked) = &self.block else {
             let name = &self.name;
             let remedy = format!("Add the zone of {name} to the server block {other}.");
@@ -435,7 +458,7 @@ impl Facts {
             "container" | "service" => format!("Add docker-cluster to {}.", asked.name),
             _ => format!("Add the name to the server block {}.", asked.name),
         };
-        let text = format!("{has}, and {} is asked.", asked.phrase());
+        let text = format!("{has}, but the query goes to {}.", asked.phrase());
         ("other_block", text, remedy)
     }
 
@@ -497,9 +520,11 @@ impl Facts {
             Heard::Response { code, values } if code == "NOERROR" => {
                 format!("{name} is {}.", some(values, MAX_VALUES))
             }
-            Heard::Response { code, .. } if code == "NXDOMAIN" => format!("There is no {name}."),
-            Heard::Response { code, .. } if code == "REFUSED" => format!("{name} is refused."),
-            Heard::Response { .. } => format!("{name} fails."),
+            Heard::Response { code, .. } if code == "NXDOMAIN" => format!("{name} does not exist."),
+            Heard::Response { code, .. } if code == "REFUSED" => {
+                format!("The query for {name} is refused.")
+            }
+            Heard::Response { .. } => format!("The lookup of {name} fails."),
             Heard::Nothing => format!("{name} gets no answer."),
             Heard::Upstreams => format!("{name} is looked up upstream."),
         }
@@ -509,7 +534,7 @@ impl Facts {
     fn effect(&self) -> String {
         match &self.heard {
             Heard::Nothing => "Clients get no answer.".to_owned(),
-            Heard::Upstreams => "Upstreams are asked.".to_owned(),
+            Heard::Upstreams => "The query is forwarded upstream.".to_owned(),
             Heard::Response { code, values } if code == "NOERROR" && values.is_empty() => {
                 "Clients get an empty answer.".to_owned()
             }
@@ -534,15 +559,14 @@ impl Facts {
         let owners: Vec<String> = self.owners.iter().filter(says).map(Owner::phrase).collect();
         let mut sentences = match owners.len() {
             0 => Vec::new(),
-            1 => vec![format!("{} says so{how}.", capital(&all(&owners)))],
             _ => vec![format!(
-                "{} say so{how}.",
-                capital(&some(&owners, MAX_VALUES))
+                "The answer comes from {}{how}.",
+                some(&owners, MAX_VALUES)
             )],
         };
         sentences.extend(self.held.iter().take(MAX_VALUES).map(|(owner, left)| {
             format!(
-                "{} has lost its addresses, and address_hold keeps the last ones for {} more.",
+                "{} has lost its addresses, and address_hold keeps the last ones for another {}.",
                 capital(&owner.phrase()),
                 age(*left)
             )

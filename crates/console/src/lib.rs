@@ -7,8 +7,8 @@
 #![forbid(unsafe_code)]
 
 mod age;
+mod chart;
 mod close;
-mod coast;
 mod columns;
 mod facts;
 mod judge;
@@ -27,10 +27,10 @@ mod terminal;
 mod unsigned;
 
 pub use age::age;
+pub use chart::POINTS;
+pub use chart::Port;
+pub use chart::Sample;
 pub use close::CloseNames;
-pub use coast::POINTS;
-pub use coast::Port;
-pub use coast::Sample;
 pub use columns::table;
 pub use facts::Bypassed;
 pub use facts::DeeperName;
@@ -65,6 +65,7 @@ pub use page::WELL;
 pub use page::explain_page;
 pub use page::home_page;
 pub use page::records_page;
+pub use phrase::count;
 pub use pools::HostItem;
 pub use pools::PoolItem;
 pub use pools::TargetItem;

@@ -14,7 +14,8 @@ use crate::Publishing;
 use crate::Row;
 use crate::Sample;
 use crate::Status;
-use crate::coast::coast;
+use crate::chart::chart;
+use crate::phrase::count;
 use crate::status::NO_NAMES;
 
 use view::Figure;
@@ -57,6 +58,10 @@ pub struct Home {
     pub changes: Vec<ChangeLine>,
     /// Where names come from, and how many or what is wrong.
     pub places: Vec<(String, String)>,
+    /// The sum of the names of all sources, in which a name can count more than once.
+    pub names_by_source: usize,
+    /// Whether the sources include zones, whose names are not counted.
+    pub has_zones: bool,
     /// The upstreams.
     pub upstreams: Vec<UpstreamLine>,
     /// The publishers, zone by zone.
@@ -76,15 +81,15 @@ struct HomePage<'a> {
     /// The label for a first name, if the headline asks for one.
     label: Option<&'a str>,
     /// The chart.
-    coast: String,
+    chart: String,
     /// The same in figures.
     figures: Vec<Figure>,
     /// Names that came and went.
     changes: &'a [ChangeLine],
     /// Where names come from.
     places: &'a [(String, String)],
-    /// How many there are.
-    names: usize,
+    /// The sentences below the list of sources.
+    total: String,
     /// The upstreams.
     upstreams: &'a [UpstreamLine],
     /// The publishers, zone by zone.
@@ -137,14 +142,31 @@ pub fn home_page(status: &Status, home: &Home) -> String {
         headline: Headline::of_status(status),
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
-        coast: coast(&home.samples, &home.ports),
+        chart: chart(&home.samples, &home.ports),
         figures: Figure::all(status),
         changes: home.changes.get(..MAX_CHANGES).unwrap_or(&home.changes),
         places: &home.places,
-        names: status.names,
+        total: total(status.names, home),
         upstreams: &home.upstreams,
         publishing: &home.publishing,
     })
+}
+
+/// Explains how the total number of names relates to the numbers in the list of sources.
+fn total(names: usize, home: &Home) -> String {
+    if names == 0 {
+        return String::new();
+    }
+    let zones = if home.has_zones {
+        ", not counting zones"
+    } else {
+        ""
+    };
+    let duplicates = match home.names_by_source.saturating_sub(names) {
+        0 => String::new(),
+        extra => format!(", after removing {}", count(extra, "duplicate")),
+    };
+    format!("{} in total{duplicates}{zones}.", count(names, "name"))
 }
 
 /// The page of an explanation.
@@ -155,7 +177,7 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
     let mut links: Vec<(String, String)> = ["A", "AAAA"]
         .iter()
         .filter(|other| **other != rtype)
-        .map(|other| (of(other), format!("for its {other} record")))
+        .map(|other| (of(other), format!("Explain the {other} record")))
         .collect();
     let addresses = told.records.iter().filter_map(|record| {
         let value = record.rsplit(' ').next()?;
@@ -165,22 +187,24 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
         let address = address.to_string();
         links.push((
             link("explain", &[("name", &address)]),
-            format!("which names {address} has"),
+            format!("Reverse lookup of {address}"),
         ));
     }
     for near in &told.near {
-        let href = match &*near.cause {
-            "misspelled" => link("explain", &[("name", &near.text)]),
-            _ => String::new(),
-        };
-        links.push((href, near.text.clone()));
+        links.push(match &*near.cause {
+            "misspelled" => (
+                link("explain", &[("name", &near.text)]),
+                format!("Similar name: {}", near.text),
+            ),
+            _ => (String::new(), near.text.clone()),
+        });
     }
     let mut rows = told.steps.iter().flat_map(|step| &step.rows);
     if let Some(row) = rows.find(|row| row.state == "served") {
         let owner = row.owner.short();
         links.push((
             link("records", &[("q", &owner)]),
-            format!("all names of {owner}"),
+            format!("All records of {owner}"),
         ));
     }
     let answer = match (&told.records[..], &told.rcode) {
@@ -219,9 +243,10 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
 
 /// The page of a list of records, of those with a text and of a type if there is one.
 pub fn records_page(host: &str, list: &List<Row>, text: &str, rtype: &str) -> String {
-    let headline = match list.total {
-        1 => "1 record".to_owned(),
-        total => format!("{total} records"),
+    let headline = match (rtype, text) {
+        ("", "") => count(list.total, "forward record"),
+        ("", _) => count(list.total, "matching record"),
+        _ => count(list.total, &format!("{rtype} record")),
     };
     let next = list.next.as_ref();
     render(&RecordsPage {
@@ -250,6 +275,18 @@ mod tests {
     use crate::Owner;
     use crate::Question;
     use crate::Step;
+
+    #[test]
+    fn the_total_accounts_for_duplicates_and_zones() {
+        let home = Home {
+            names_by_source: 33,
+            has_zones: true,
+            ..Home::default()
+        };
+        let expected = "32 names in total, after removing 1 duplicate, not counting zones.";
+        assert_eq!(total(32, &home), expected);
+        assert_eq!(total(1, &Home::default()), "1 name in total.");
+    }
 
     #[test]
     fn whatever_somebody_wrote_is_text_on_every_page() {

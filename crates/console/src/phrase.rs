@@ -24,6 +24,14 @@ pub(crate) fn some(parts: &[String], most: usize) -> String {
     }
 }
 
+/// Returns a number with its unit, such as `1 name` or `2 names`.
+pub fn count(count: usize, noun: &str) -> String {
+    match count {
+        1 => format!("1 {noun}"),
+        _ => format!("{count} {noun}s"),
+    }
+}
+
 /// A text that begins a sentence. Paths stay as they are.
 pub(crate) fn capital(text: &str) -> String {
     let mut characters = text.chars();
@@ -48,15 +56,15 @@ impl Row {
             Some("beside_other_data") => "the name has other records",
             Some("several_aliases") => "another alias comes first",
             Some("earlier_stage") => "another directive comes first",
-            Some("not_asked") => "its server block is not asked about the name",
+            Some("not_asked") => "queries for the name go to another server block",
             Some("zone_data") => "the zone has its own records",
             Some("delegated") => "the zone delegates it",
             Some("signed_zone") => "the zone was signed elsewhere",
             Some("zone_missing") => "the zone is missing",
-            Some("check_fails") => "its check fails",
-            Some("no_address") => "it stands for no address",
-            Some("too_many") => "there are too many",
-            Some("down") => "its container does not run",
+            Some("check_fails") => "its health check fails",
+            Some("no_address") => "it has no address",
+            Some("too_many") => "the record limit is exceeded",
+            Some("down") => "its container is not running",
             Some(reason) => reason,
         };
         format!("{}: {why}", self.state)

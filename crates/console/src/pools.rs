@@ -91,9 +91,9 @@ impl PoolItem {
              }| match &**state {
                 "down" => Some(format!(
                     "{address} is down ({})",
-                    cause.as_deref().unwrap_or("other members say so")
+                    cause.as_deref().unwrap_or("reported by other members")
                 )),
-                "off" => Some(format!("{address} is switched off")),
+                "off" => Some(format!("{address} is disabled")),
                 _ => None,
             },
         );
@@ -125,20 +125,25 @@ impl Explanation {
             false if pool.targets.is_empty() => return self.without_public_address(),
             true => (
                 "all_down",
-                format!("No target of the pool {name} is up, so all_down decides. {absences}"),
+                format!(
+                    "No target of the pool {name} is up, so its all_down setting applies. {absences}"
+                ),
             ),
             false if is_backup => (
                 "pool",
                 format!("The pool {name} answers with a backup. {absences}"),
             ),
-            false => ("pool", format!("The pool {name} says so. {absences}")),
+            false => (
+                "pool",
+                format!("The answer comes from the pool {name}. {absences}"),
+            ),
         };
         Self {
             cause: cause.to_owned(),
             text: text.trim_end().to_owned(),
             remedy: pool
                 .is_degraded()
-                .then(|| "portolan pools shows each target.".to_owned()),
+                .then(|| "Run portolan pools to see the state of each target.".to_owned()),
             near: Vec::new(),
             ..self
         }
@@ -148,8 +153,8 @@ impl Explanation {
     pub fn without_public_address(self) -> Self {
         Self {
             cause: "no_public_address".to_owned(),
-            text: "It points to the public address, which is not known.".to_owned(),
-            remedy: Some("portolan wan tells why.".to_owned()),
+            text: "The name points to this host's public address, which is unknown.".to_owned(),
+            remedy: Some("Run portolan wan to see why.".to_owned()),
             near: Vec::new(),
             ..self
         }
@@ -159,14 +164,14 @@ impl Explanation {
     /// host knows why for one of them, `is_served` that they are answered all the same.
     pub fn with_failing(self, containers: &[String], is_elsewhere: bool, is_served: bool) -> Self {
         let served = if is_served {
-            " No address passes, so none is left out."
+            " No address passes its check, so all are served."
         } else {
             ""
         };
         let remedy = if is_elsewhere {
-            "portolan pools on that host says why."
+            "Run portolan pools on that host to see why."
         } else {
-            "Mend the service, or its label portolan.check."
+            "Fix the service, or its label portolan.check."
         };
         Self {
             cause: "check_fails".to_owned(),
@@ -184,7 +189,7 @@ impl Explanation {
 /// Pools in columns, a line for each address.
 pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
     if pools.is_empty() {
-        return vec!["no 'pool' is in effect".to_owned()];
+        return vec!["No pools are configured.".to_owned()];
     }
     let mut rows = vec![
         [

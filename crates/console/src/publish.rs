@@ -1,7 +1,7 @@
 //! Whether other servers are told of a name, and why not.
 
 use crate::Publication;
-use crate::phrase::capital;
+use crate::phrase::{capital, count};
 
 /// What a publisher makes of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub enum Fate {
         /// What is wrong.
         why: String,
     },
-    /// The publisher has not come to it yet.
+    /// The publisher has not processed this name yet.
     Pending,
     /// The publisher only says what it would do.
     DryRun,
@@ -72,18 +72,18 @@ const OWN_OWNER: &str = "Give each server that publishes there its own owner.";
 impl Fate {
     /// The same in sentences, for a publisher and a name.
     pub fn told(&self, publisher: &str, name: &str) -> Publication {
-        let not = |why: &str| format!("{publisher} does not publish it: {why}.");
+        let not = |why: &str| format!("{publisher} does not publish this name: {why}.");
         let (state, text, remedy) = match self {
             Self::Unwanted => (
                 "unwanted",
-                not("no running container asks for that"),
+                not("no running container requests it"),
                 Some(format!(
                     "To publish it, give a container the label external-dns.io/hostname={name}."
                 )),
             ),
             Self::Unannotated => (
                 "unwanted",
-                not("no object asks for that"),
+                not("no object requests it"),
                 Some(format!(
                     "To publish it, annotate an object with external-dns.kubernetes.io/hostname={name}."
                 )),
@@ -91,24 +91,28 @@ impl Fate {
             Self::Mislabeled { owner, why } => (
                 "bad_labels",
                 not(&format!("{owner} has labels that cannot be used: {why}")),
-                Some("Mend the labels.".to_owned()),
+                Some("Fix the labels.".to_owned()),
             ),
             Self::Pending => (
                 "pending",
-                format!("{publisher} has not come to it yet."),
+                format!("{publisher} has not processed this name yet."),
                 None,
             ),
             Self::DryRun => (
                 "dry_run",
                 format!("{publisher} changes nothing: this is a dry run."),
-                Some("Take dry_run away.".to_owned()),
+                Some("Remove dry_run to apply the changes.".to_owned()),
             ),
             Self::Elsewhere(member) => (
                 "elsewhere",
-                format!("{publisher} stands by: the member {member} publishes."),
-                Some(format!("Ask {member}.")),
+                format!("{publisher} is on standby: the member {member} publishes."),
+                Some(format!("Run portolan explain on {member}.")),
             ),
-            Self::Published => ("published", format!("{publisher} publishes it."), None),
+            Self::Published => (
+                "published",
+                format!("{publisher} publishes this name."),
+                None,
+            ),
             Self::Failing(failure) => (
                 "failing",
                 format!("{publisher} cannot update its zone: {}.", failure.error),
@@ -116,7 +120,9 @@ impl Fate {
             ),
             Self::Kept { state, why } => {
                 let text = match &**state {
-                    "held" | "contested" => format!("{publisher} does not delete it: {why}."),
+                    "held" | "contested" => {
+                        format!("{publisher} does not delete this name: {why}.")
+                    }
                     _ => not(why),
                 };
                 (&**state, text, remedy(publisher, state))
@@ -137,7 +143,7 @@ impl PublishFailure {
     /// What to do.
     pub(crate) fn remedy(&self) -> String {
         match self.hint {
-            "" => "See the log of the other server.".to_owned(),
+            "" => "See the log of the DNS server that hosts the zone.".to_owned(),
             hint => format!("{}.", capital(hint)),
         }
     }
@@ -149,10 +155,10 @@ impl Publishing {
     /// How it does, in a few words.
     pub(crate) fn summary(&self) -> String {
         match self.failure {
-            Some(_) => "fails".to_owned(),
-            None if self.elsewhere.is_some() => "stands by".to_owned(),
+            Some(_) => "failing".to_owned(),
+            None if self.elsewhere.is_some() => "standby".to_owned(),
             None if self.is_dry_run => "dry run".to_owned(),
-            None => format!("{} of {}", self.published, self.names),
+            None => format!("{} of {}", self.published, count(self.names, "name")),
         }
     }
 }
@@ -160,12 +166,12 @@ impl Publishing {
 /// What to do about a name that is left alone, where its reason does not say that.
 fn remedy(publisher: &str, state: &str) -> Option<String> {
     Some(match state {
-        "held" => format!("portolan publish confirm {publisher}"),
+        "held" => format!("To allow the deletion, run portolan publish confirm {publisher}"),
         "foreign" => "Choose another name, or take it over with adopt.".to_owned(),
-        "waiting" => "Give it an address (for a container: HOSTIP), or bring back the member \
-                      that is missed."
+        "waiting" => "Give the name an address (for a container, set HOSTIP), or restart the \
+                      missing cluster member."
             .to_owned(),
-        "refused" | "unstable" => "See the log of the other server.".to_owned(),
+        "refused" | "unstable" => "See the log of the DNS server that hosts the zone.".to_owned(),
         "contested" => OWN_OWNER.to_owned(),
         _ => return None,
     })

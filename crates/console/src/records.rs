@@ -51,7 +51,7 @@ impl<'f> Records<'f> {
     pub fn new(filter: &'f Filter) -> Self {
         let after = filter.after.as_ref().map(|name| {
             let mut key = Vec::new();
-            write_key(name.as_wire(), &mut key);
+            write_sort_key(name.as_wire(), &mut key);
             key
         });
         Self {
@@ -72,7 +72,7 @@ impl<'f> Records<'f> {
         }
         self.total += count;
         self.key.clear();
-        write_key(name, &mut self.key);
+        write_sort_key(name, &mut self.key);
         if self.after.as_ref().is_some_and(|after| self.key <= *after) {
             return;
         }
@@ -105,6 +105,14 @@ impl<'f> Records<'f> {
             items: self.page.into_values().flatten().collect(),
         }
     }
+}
+
+/// Appends a key that sorts forward names before reverse names, and each group in canonical order.
+fn write_sort_key(name: &[u8], key: &mut Vec<u8>) {
+    let is_reverse =
+        name.ends_with(b"\x07in-addr\x04arpa\0") || name.ends_with(b"\x03ip6\x04arpa\0");
+    key.push(u8::from(is_reverse));
+    write_key(name, key);
 }
 
 /// Appends octets that sort as names do in canonical order (RFC 4034 §6.1): by the last
@@ -183,6 +191,27 @@ mod tests {
             &["a.z.example."],
         ];
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn forward_names_come_before_reverse_names_across_pages() {
+        let names = [
+            "1.2.0.192.in-addr.arpa",
+            "a.org",
+            "1.ip6.arpa",
+            "a.home.arpa",
+        ];
+        let filter = Filter {
+            limit: 1,
+            ..Filter::default()
+        };
+        let expected = [
+            "a.home.arpa.",
+            "a.org.",
+            "1.2.0.192.in-addr.arpa.",
+            "1.ip6.arpa.",
+        ];
+        assert_eq!(pages(&names, &filter).concat(), expected);
     }
 
     #[test]

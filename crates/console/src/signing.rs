@@ -46,7 +46,8 @@ impl Facts {
         let is_denied = matches!(&self.heard, Heard::Response { code, .. } if code == "NXDOMAIN");
         (is_denied && zone.signing.as_ref()?.is_compact).then(|| Near {
             cause: "compact_denial".to_owned(),
-            text: "Denials are compact: most resolvers get NOERROR without records.".to_owned(),
+            text: "The zone uses compact denial: most resolvers get NOERROR without records."
+                .to_owned(),
             remedy: None,
         })
     }
@@ -66,7 +67,7 @@ impl ZoneFacts {
                 "Set the clock of this host.",
             ),
         };
-        let text = format!("Resolvers that ask for signatures get SERVFAIL, because {why}.");
+        let text = format!("Resolvers that request signatures get SERVFAIL, because {why}.");
         Some((text, remedy.to_owned()))
     }
 }

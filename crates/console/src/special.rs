@@ -23,12 +23,12 @@ pub(crate) fn reason(name: &str) -> (String, String) {
     let (_, is_local, source) = found.copied().unwrap_or(("", true, "RFC 6303"));
     if is_local {
         return (
-            format!("{name} is for the local network."),
-            format!("Public upstreams are not asked ({source})."),
+            format!("{name} is reserved for local networks."),
+            format!("It is not forwarded to public upstreams ({source})."),
         );
     }
     (
-        format!("{name} is a name that no upstream has."),
-        format!("This server answers by itself ({source})."),
+        format!("{name} is a special-use name."),
+        format!("This server answers it without forwarding ({source})."),
     )
 }

@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use crate::Problem;
+use crate::phrase::{all, count};
 
 /// Whether all is well, and the figures that go with it. It is flat and has short texts, for
 /// widgets of other pages.
@@ -82,6 +83,10 @@ pub struct Overview {
     pub files: usize,
     /// The number of hosts that supply names.
     pub hosts: usize,
+    /// The number of Kubernetes clusters that supply names.
+    pub clusters: usize,
+    /// Whether the configuration itself contains names.
+    pub has_inline_names: bool,
     /// The number of zones.
     pub zones: usize,
     /// Whether names are published to other servers.
@@ -113,7 +118,24 @@ impl Status {
     /// Returns a sentence about the problems that are not listed, if there are any.
     pub(crate) fn unlisted(&self) -> Option<String> {
         let more = self.problem_count.saturating_sub(self.problems.len());
-        (more > 0).then(|| format!("{more} more of the same kinds are in the log."))
+        (more > 0).then(|| format!("The log lists {more} more of these problems."))
+    }
+
+    /// Returns the percentages of local, cached, forwarded and failed queries, rounded so that
+    /// they add up to 100. Returns `None` if there were no queries.
+    pub(crate) fn whole_percentages(&self) -> Option<[f64; 4]> {
+        let shares = [
+            self.known_pct?,
+            self.cached_pct?,
+            self.upstream_pct?,
+            self.failed_pct?,
+        ];
+        let mut sum = 0.0_f64;
+        Some(shares.map(|share| {
+            let before = sum.round();
+            sum += share;
+            sum.round() - before
+        }))
     }
 
     /// Returns whether something that is configured does not work.
@@ -147,11 +169,11 @@ impl Overview {
 
     fn headline(&self, faults: usize) -> (String, String) {
         match self.problems.first().filter(|it| it.can_be_headline()) {
-            _ if self.is_stopping => ("The server stops.".to_owned(), String::new()),
+            _ if self.is_stopping => ("The server is shutting down.".to_owned(), String::new()),
             Some(worst) => (worst.title.clone(), worst.text.clone()),
             None if self.is_starting => (
-                "The server starts.".to_owned(),
-                "Not all sources have told their names yet.".to_owned(),
+                "The server is starting.".to_owned(),
+                "Some sources have not loaded their names yet.".to_owned(),
             ),
             None if faults > 0 => (
                 format!("The server is running, with {}.", count(faults, "notice")),
@@ -160,7 +182,7 @@ impl Overview {
             None if self.lacks_names() => (
                 NO_NAMES.to_owned(),
                 self.label.as_ref().map_or_else(
-                    || "Names come from docker-cluster, hosts or file.".to_owned(),
+                    || "Add docker-cluster, hosts or file to the configuration.".to_owned(),
                     |label| format!("Give a container the label {label}."),
                 ),
             ),
@@ -178,15 +200,20 @@ impl Overview {
 
     /// What there is when all is well.
     fn summary(&self) -> String {
-        let places = match (self.hosts, self.files) {
-            (0, 0) => String::new(),
-            (hosts, 0) => format!(" from {}", count(hosts, "host")),
-            (0, files) => format!(" from {}", count(files, "file")),
-            (hosts, files) => format!(
-                " from {} and {}",
-                count(hosts, "host"),
-                count(files, "file")
-            ),
+        let counted = [
+            (self.hosts, "host"),
+            (self.files, "file"),
+            (self.clusters, "Kubernetes cluster"),
+        ];
+        let counted = counted.into_iter().filter(|(number, _)| *number > 0);
+        let mut sources: Vec<String> = counted.map(|(number, noun)| count(number, noun)).collect();
+        sources.extend(
+            self.has_inline_names
+                .then(|| "the configuration".to_owned()),
+        );
+        let places = match sources.is_empty() {
+            true => String::new(),
+            false => format!(" from {}", all(&sources)),
         };
         let upstreams = self.upstream_summary();
         let (names, zones) = (count(self.names, "name"), count(self.zones, "zone"));
@@ -201,8 +228,8 @@ impl Overview {
     fn upstream_summary(&self) -> String {
         let (all, unheard) = (self.upstreams, self.unheard_upstreams);
         let lack = match (self.has_asked_in_vain, unheard) {
-            (false, 1) => "was not asked yet",
-            (false, _) => "were not asked yet",
+            (false, 1) => "has not been queried yet",
+            (false, _) => "have not been queried yet",
             (true, 1) => "has not answered yet",
             (true, _) => "have not answered yet",
         };
@@ -216,13 +243,6 @@ impl Overview {
             (1, _) => format!(" 1 upstream answers, and {unheard} {lack}."),
             (heard, _) => format!(" {heard} upstreams answer, and {unheard} {lack}."),
         }
-    }
-}
-
-fn count(count: usize, noun: &str) -> String {
-    match count {
-        1 => format!("1 {noun}"),
-        _ => format!("{count} {noun}s"),
     }
 }
 
@@ -249,6 +269,30 @@ mod tests {
     }
 
     #[test]
+    fn percentages_add_up_to_100() {
+        let status = Status {
+            known_pct: Some(33.3),
+            cached_pct: Some(33.3),
+            upstream_pct: Some(33.3),
+            failed_pct: Some(0.0),
+            ..Status::default()
+        };
+        assert_eq!(status.whole_percentages(), Some([33.0, 34.0, 33.0, 0.0]));
+    }
+
+    #[test]
+    fn the_summary_names_every_kind_of_source() {
+        let overview = Overview {
+            clusters: 1,
+            has_inline_names: true,
+            ..overview(&[])
+        };
+        let text = overview.into_status().text;
+        let sources = "2 hosts, 3 files, 1 Kubernetes cluster and the configuration.";
+        assert!(text.contains(sources), "{text}");
+    }
+
+    #[test]
     fn all_is_well_without_problems() {
         let status = overview(&[]).into_status();
         assert_eq!(
@@ -264,12 +308,12 @@ mod tests {
     #[test]
     fn upstreams_are_not_said_to_answer_before_they_have() {
         for (unheard_upstreams, has_asked_in_vain, end) in [
-            (2, false, "files. The upstreams were not asked yet."),
+            (2, false, "files. The upstreams have not been queried yet."),
             (2, true, "files. The upstreams have not answered yet."),
             (
                 1,
                 false,
-                "files. 1 upstream answers, and 1 was not asked yet.",
+                "files. 1 upstream answers, and 1 has not been queried yet.",
             ),
         ] {
             let overview = Overview {
@@ -310,7 +354,7 @@ mod tests {
         let status = overview(&severities).into_status();
         assert_eq!((status.problem_count, status.problems.len()), (26, 11));
         assert_eq!(status.problems[10].code, "info");
-        let unlisted = "15 more of the same kinds are in the log.";
+        let unlisted = "The log lists 15 more of these problems.";
         assert_eq!(status.unlisted().as_deref(), Some(unlisted));
     }
 }

@@ -17,7 +17,11 @@ fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {
 pub fn show_explanation(told: &Explanation) -> Vec<String> {
     let mut lines = sentences(&told.title, &told.text, told.remedy.as_deref());
     for near in &told.near {
-        lines.push(format!("Close to it: {}", near.text));
+        let label = match &*near.cause {
+            "misspelled" => "Similar name",
+            _ => "Note",
+        };
+        lines.push(format!("{label}: {}", near.text));
     }
     for problem in &told.problems {
         let title = format!("Related problem: {}", problem.title);
@@ -81,21 +85,17 @@ pub fn show_status(status: &Status) -> Vec<String> {
         lines.extend([String::new(), unlisted]);
     }
     lines.push(String::new());
-    let share = |share: Option<f64>, what: &str| share.map(|share| format!("{share:.0} % {what}"));
-    let figures = [
-        share(status.known_pct, "known here"),
-        share(status.cached_pct, "from the cache"),
-        share(status.upstream_pct, "asked upstream"),
-        status
-            .queries_per_s
-            .map(|rate| format!("{rate:.1} questions a second")),
-        status
+    if let (Some(rate), Some([local, cached, forwarded, failed])) =
+        (status.queries_per_s, status.whole_percentages())
+    {
+        let latency = status
             .p99_ms
-            .map(|time| format!("99 of 100 within {time:.1} ms")),
-    ];
-    let figures: Vec<String> = figures.into_iter().flatten().collect();
-    if !figures.is_empty() {
-        lines.push(figures.join("  "));
+            .map(|time| format!(", p99 latency {time:.1} ms"));
+        lines.push(format!(
+            "Last minute: {rate:.1} queries/s{}",
+            latency.unwrap_or_default()
+        ));
+        lines.push(format!("{local:.0} % local, {cached:.0} % cached, {forwarded:.0} % forwarded, {failed:.0} % failed"));
     }
     // Names of zone files are not counted, so a zero would mislead.
     let names = match status.names {

@@ -6,13 +6,13 @@ use crate::Step;
 // === impl Explanation ===
 
 impl Explanation {
-    /// The same where `tsig` takes signed questions only: whoever is behind it is not asked.
+    /// The same where `tsig` accepts only signed queries: whoever is behind it is not asked.
     pub fn unsigned(self, written: &str) -> Self {
         let name = self.question.name.trim_end_matches('.');
         let tsig = Step {
             step: "tsig".to_owned(),
             result: "decides".to_owned(),
-            text: "takes signed questions only".to_owned(),
+            text: "accepts only signed queries".to_owned(),
             written: Some(written.to_owned()),
             rows: Vec::new(),
         };
@@ -27,9 +27,9 @@ impl Explanation {
             records: Vec::new(),
             pending: false,
             cause: "directive".to_owned(),
-            title: format!("{name} is refused."),
-            text: format!("tsig ({written}) takes signed questions only."),
-            remedy: Some("Sign the question, as dig -k does.".to_owned()),
+            title: format!("The query for {name} is refused."),
+            text: format!("tsig ({written}) accepts only signed queries."),
+            remedy: Some("Sign the query with a TSIG key, for example with dig -k.".to_owned()),
             near: Vec::new(),
             steps: std::iter::once(tsig).chain(others).collect(),
             ..self

@@ -80,7 +80,7 @@ pub(crate) fn records(options: &Options, args: &RecordsArgs) -> ExitCode {
         }
         show(&args.asker, &body, show_records(&list));
         if list.items.is_empty() && !args.asker.json {
-            complain("No records. portolan explain NAME tells why a name has none.");
+            complain("No records found. Run portolan explain NAME to see why a name has none.");
         }
         Ok(if list.items.is_empty() { NO_RECORDS } else { 0 })
     }))
@@ -166,7 +166,8 @@ pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
 
 /// Reads what the server says.
 pub(crate) fn read<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
-    serde_json::from_str(body).context("the server speaks another language: is it older?")
+    serde_json::from_str(body)
+        .context("cannot parse the server's response; it may run a different version")
 }
 
 /// A path of the API with its parameters, those that have a value.

@@ -64,14 +64,14 @@ fn look(server: &Server) -> anyhow::Result<Vec<String>> {
     match asked.and_then(|body| read::<List<Asked>>(&body)) {
         Ok(asked) => lines.extend(show_asked(&asked)),
         // Others may know how the server does, and not what people look for.
-        Err(error) => lines.push(format!("Names that clients ask for: {error:#}")),
+        Err(error) => lines.push(format!("Cannot list the most queried names: {error:#}")),
     }
     Ok(lines)
 }
 
 /// The names that clients ask for most, in columns.
 fn show_asked(list: &List<Asked>) -> Vec<String> {
-    let head = ["ASKED FOR MOST", "NOTED"].map(str::to_owned);
+    let head = ["MOST QUERIED", "SAMPLED QUERIES"].map(str::to_owned);
     let rows = list.items.iter();
     let rows = rows.map(|asked| {
         let name = match asked.name.trim_end_matches('.') {
@@ -91,7 +91,12 @@ fn show_changes(list: &List<Change>) -> Vec<String> {
         let time = change.time.split('T').next_back().unwrap_or_default();
         [
             time.to_owned(),
-            change.change.clone(),
+            if change.change == "came" {
+                "added"
+            } else {
+                "removed"
+            }
+            .to_owned(),
             change.name.trim_end_matches('.').to_owned(),
             change.owner.phrase(),
         ]

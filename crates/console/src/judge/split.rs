@@ -56,7 +56,7 @@ impl Facts {
         );
         let text = match &self.known {
             Known::OtherTypes(types) if !is_address && !types.is_empty() => format!(
-                "It has {}. Queries for a local name are not forwarded, so any {} record in the \
+                "The name has only {} records. Queries for a local name are not forwarded, so any {} record in the \
                  public zone is hidden.",
                 all(types),
                 self.rtype

@@ -33,7 +33,7 @@ impl Facts {
                 }
                 _ => &effect,
             };
-            let text = format!("{subject} hands {cut} to other servers. {effect}");
+            let text = format!("{subject} delegates {cut} to other servers. {effect}");
             return Some(Finding::new("delegated", self.zone_title(zone), text));
         }
         if self.known != Known::Nothing {
@@ -47,22 +47,23 @@ impl Facts {
             return Some(self.blocked_by(zone, deeper));
         }
         if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
-            let text = format!("{subject} does not have it. {effect}");
+            let text = format!("{subject} does not contain this name. {effect}");
             let denied = Finding::new("not_in_zone", self.answer_title(), text);
             if self.suspects.is_empty() && zone.mistake.is_some() {
                 return Some(denied.despite_file(zone));
             }
             if zone.has_doubled_name {
                 let (name, apex) = (&self.name, &zone.apex);
-                let remedy =
-                    format!("Its file has {name}.{apex}: write \"{name}.\" with a final dot.");
+                let remedy = format!(
+                    "The zone file contains {name}.{apex}: write \"{name}.\" with a final dot."
+                );
                 return Some(denied.or(remedy));
             }
             return self.almost_known().or(Some(denied));
         }
         let text = match self.aliases.is_empty() {
-            true => format!("{subject} says so."),
-            false => format!("{subject} says so. {effect}"),
+            true => format!("The answer comes from {}.", zone.phrase()),
+            false => format!("The answer comes from {}. {effect}", zone.phrase()),
         };
         Some(Finding::new("zone", self.zone_title(zone), text).despite_file(zone))
     }
@@ -91,7 +92,7 @@ impl Facts {
     fn hidden(&self, zone: &ZoneFacts, owner: &Owner) -> Finding {
         let (why, remedy) = match &zone.state {
             ZoneState::Delegated(cut) => (
-                format!("hands {cut} to other servers"),
+                format!("delegates {cut} to other servers"),
                 format!("Choose a name outside of {cut}."),
             ),
             ZoneState::Signed => (
@@ -101,13 +102,13 @@ impl Facts {
             _ => (
                 "has records of its own for the name".to_owned(),
                 format!(
-                    "Remove them if the {} is meant, or choose another name.",
+                    "Remove those records if the {} should answer, or choose another name.",
                     kind(owner)
                 ),
             ),
         };
         let (owner, place) = (capital(&owner.phrase()), zone.phrase());
-        let text = format!("{owner} is not heard, because {place} {why}.");
+        let text = format!("{owner} is ignored, because {place} {why}.");
         Finding::new("hidden_by_zone", self.zone_title(zone), text).or(remedy)
     }
 
@@ -138,6 +139,6 @@ impl Finding {
             return self;
         };
         self.text += " The last change of its file is not in effect.";
-        self.or(format!("Mend {mistake}"))
+        self.or(format!("Fix {mistake}"))
     }
 }

@@ -19,8 +19,10 @@ pub(super) struct Frame {
 
 /// What is said in large type, and what follows.
 pub(super) struct Headline {
-    /// The first sentence, which may be broken between its parts.
-    pub(super) title: Vec<String>,
+    /// The words of the first sentence, each split where it may wrap on a narrow screen.
+    pub(super) title: Vec<Vec<String>>,
+    /// Whether the first sentence needs smaller type.
+    pub(super) is_long: bool,
     /// The sentences that follow.
     pub(super) text: String,
     /// What to do about what.
@@ -117,7 +119,8 @@ impl Headline {
     pub(super) fn new(title: &str, text: &str, remedy: Option<&str>) -> Self {
         let todo = remedy.map(|remedy| ("What to do:".to_owned(), remedy.to_owned()));
         Self {
-            title: title.split_inclusive(' ').flat_map(parts).collect(),
+            title: title.split(' ').map(parts).collect(),
+            is_long: title.len() > 36,
             text: text.to_owned(),
             todo: todo.into_iter().collect(),
         }
@@ -151,13 +154,7 @@ impl Figure {
         let is_short = unit == PERCENT || value >= 9.95;
         let [before, after] = words;
         Self {
-            class: match field {
-                "known_pct" => "land",
-                "cached_pct" => "shoal",
-                "upstream_pct" => "deep",
-                "failed_pct" => "fail",
-                _ => "",
-            },
+            class: "",
             before,
             field,
             value: if is_short {
@@ -170,43 +167,45 @@ impl Figure {
         }
     }
 
-    /// Words where there is no figure.
-    fn none(value: &str, after: &'static str) -> Self {
+    /// A legend entry or a remark without a number.
+    fn label(class: &'static str, after: &'static str) -> Self {
         Self {
-            class: "",
+            class,
             before: "",
             field: "",
-            value: value.to_owned(),
+            value: String::new(),
             unit: "",
             after,
         }
     }
 
-    /// The figures of a minute.
+    /// Returns the legend of the chart, with the figures of the last minute if there are any.
     pub(super) fn all(status: &Status) -> Vec<Self> {
-        let Some(rate) = status.queries_per_s else {
-            return vec![Self::none("Nobody", " has asked within the last minute")];
+        let (Some(rate), Some(shares)) = (status.queries_per_s, status.whole_percentages()) else {
+            let legend = OUTCOMES.map(|(class, _, label)| Self::label(class, label));
+            let idle = Self::label("", "No queries in the last minute");
+            return legend.into_iter().chain([idle]).collect();
         };
-        let share = |field, share: Option<f64>, after| {
-            Self::new(field, share.unwrap_or_default(), PERCENT, ["", after])
-        };
-        let mut all = vec![
-            share("known_pct", status.known_pct, " known here"),
-            share("cached_pct", status.cached_pct, " from the cache"),
-            share("upstream_pct", status.upstream_pct, " asked upstream"),
-        ];
-        if status.failed_pct.is_some_and(|failed| failed >= 0.5) {
-            all.push(share("failed_pct", status.failed_pct, " failed"));
-        }
-        all.push(Self::new(
+        let mut all = vec![Self::new(
             "queries_per_s",
             rate,
             "",
-            ["", " questions a second"],
-        ));
-        if let Some(time) = status.p99_ms {
-            all.push(Self::new("p99_ms", time, " ms", ["99 of 100 within ", ""]));
-        }
+            ["Last minute: ", " queries/s"],
+        )];
+        all.extend(
+            OUTCOMES
+                .into_iter()
+                .zip(shares)
+                .map(|((class, field, label), share)| Self {
+                    class,
+                    ..Self::new(field, share, PERCENT, ["", label])
+                }),
+        );
+        all.extend(
+            status
+                .p99_ms
+                .map(|time| Self::new("p99_ms", time, " ms", ["p99 latency ", ""])),
+        );
         all
     }
 }
@@ -266,6 +265,14 @@ impl RowLine {
         }
     }
 }
+
+/// The CSS class, the field of the status and the label of each band of the chart.
+const OUTCOMES: [(&str, &str, &str); 4] = [
+    ("land", "known_pct", " local"),
+    ("shoal", "cached_pct", " cached"),
+    ("deep", "upstream_pct", " forwarded"),
+    ("fail", "failed_pct", " failed"),
+];
 
 /// The unit of shares.
 const PERCENT: &str = " %";

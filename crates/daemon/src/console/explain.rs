@@ -42,7 +42,9 @@ impl Console {
         if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
             && let Some(written) = self.transfer(&trace)
         {
-            let detail = format!("transfer ({written}) says who gets a whole zone");
+            let detail = format!(
+                "transfer ({written}) controls zone transfers, which explain does not simulate"
+            );
             return Err(Fault::of("type", detail));
         }
         let gathered = Gathered::about(&self.0, self.host(), &inquiry, &trace).await;
@@ -118,7 +120,7 @@ impl Console {
         };
         listeners.iter().find(is_it).copied().ok_or_else(|| {
             let known: Vec<String> = listeners.iter().map(ToString::to_string).collect();
-            Fault::of("to", format!("{text:?} is none of {}", known.join(", ")))
+            Fault::of("to", format!("{text:?} is not one of {}", known.join(", ")))
         })
     }
 }

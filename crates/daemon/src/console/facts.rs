@@ -126,7 +126,7 @@ impl Gathered {
     pub(super) fn missing(&self) -> Option<Near> {
         self.is_incomplete.then(|| Near {
             cause: "missing".to_owned(),
-            text: "Docker has not answered in time, so containers that do not run may be missing."
+            text: "Docker has not answered in time, so stopped containers may be missing."
                 .to_owned(),
             remedy: None,
         })

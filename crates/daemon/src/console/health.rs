@@ -54,6 +54,10 @@ impl Console {
             hosts: origins()
                 .filter(|it| matches!(it, Origin::Engine(_) | Origin::Member(_)))
                 .count(),
+            clusters: origins()
+                .filter(|it| matches!(it, Origin::Kubernetes(_)))
+                .count(),
+            has_inline_names: census.origins.contains_key(&Origin::Inline),
             zones: layout.blocks.iter().map(|it| it.zones.all().len()).sum(),
             is_publishing: !shared.publishers.summaries().is_empty(),
             upstreams: upstreams.len(),

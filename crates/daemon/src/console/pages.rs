@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_console::{
-    ChangeLine, Home, MAX_CHANGES, Owner, Port, UpstreamLine, age, explain_page, home_page,
+    ChangeLine, Home, MAX_CHANGES, Owner, Port, UpstreamLine, age, count, explain_page, home_page,
     records_page,
 };
 use portolan_forward::UpstreamState;
@@ -35,6 +35,14 @@ impl Console {
             label: self.0.at_work.load().label(),
             samples: self.0.traffic.samples(),
             places: self.places(&census, host),
+            names_by_source: census.origins.values().sum(),
+            has_zones: self
+                .0
+                .at_work
+                .load()
+                .blocks
+                .iter()
+                .any(|it| !it.zones.all().is_empty()),
             upstreams: upstreams.iter().map(line).collect(),
             publishing: self.0.publishers.summaries(),
             ..Home::default()
@@ -59,10 +67,10 @@ impl Console {
             let who = match came {
                 true => owner.phrase(),
                 false if is_away(&self.0, &dated.change.source) => {
-                    format!("{} is away", owner.host)
+                    format!("{} is unreachable", owner.host)
                 }
-                false if owner.kind == "container" => "its container stopped".to_owned(),
-                false => "withdrawn".to_owned(),
+                false if owner.kind == "container" => "container stopped".to_owned(),
+                false => "removed".to_owned(),
             };
             home.changes
                 .push(ChangeLine::new(&name, came, who, age(ago)));
@@ -98,14 +106,14 @@ impl Console {
         let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
         let mut others = Vec::new();
         for (origin, names) in &census.origins {
-            let mut add = |place: &str| others.push((place.to_owned(), names.to_string()));
+            let mut add = |place: &str| others.push((place.to_owned(), count(*names, "name")));
             match origin {
                 Origin::Engine(_) => here += names,
                 Origin::Member(id) => *elsewhere.entry(id).or_default() += names,
                 Origin::HostsFile(path) => add(path),
                 Origin::TraefikFile(path) => add(path.rsplit('/').next().unwrap_or(path)),
                 Origin::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
-                Origin::Inline => add("the configuration"),
+                Origin::Inline => add("Configuration"),
             }
         }
         others.sort_unstable();
@@ -114,32 +122,40 @@ impl Console {
             let told = zone
                 .state
                 .fault()
-                .map_or_else(|| format!("{} records", zone.records), str::to_owned);
-            (format!("zone {}", zone.apex), told)
+                .map_or_else(|| count(zone.records, "record"), str::to_owned);
+            (format!("Zone {}", zone.apex), told)
         }));
         if others.len() > MAX_PLACES {
             let more = others.split_off(MAX_PLACES - 1).len();
-            others.push((format!("and {more} more"), String::new()));
+            others.push((count(more, "more source"), String::new()));
         }
         let mut members: BTreeMap<String, String> = BTreeMap::new();
         for member in self.0.clusters.members() {
             let told = match &*member.state {
                 "self" => continue,
                 "failed" | "silent" => match self.withdrawn(&member.id) {
-                    Some((names, _)) => format!("away, {names} withdrawn"),
-                    None => "away".to_owned(),
+                    Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
+                    None => "unreachable".to_owned(),
                 },
-                _ => elsewhere.get(&*member.id).unwrap_or(&0).to_string(),
+                _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
             };
-            members.insert(member.name, told);
+            members.insert(format!("Member {}", member.name), told);
         }
         let away = layout.engines().find_map(|engine| *engine.away.borrow());
         let own = (here > 0).then(|| {
+            let here = count(here, "name");
             let known = match away {
                 Some(time) => format!("{here}, as of {} ago", age(since(time))),
-                None => here.to_string(),
+                None => here,
             };
-            (format!("{host}, this host"), known)
+            let engines = census
+                .origins
+                .keys()
+                .filter(|it| matches!(it, Origin::Engine(_)));
+            match engines.count() {
+                1 => (format!("Containers on {host}"), known),
+                hosts => (format!("Containers on {hosts} hosts"), known),
+            }
         });
         own.into_iter().chain(members).chain(others).collect()
     }

@@ -56,7 +56,7 @@ impl Fault {
     }
 }
 
-/// Checks that there are no parameters.
+/// Checks that this endpoint takes no parameters.
 pub(super) fn none(query: &str) -> Result<(), Fault> {
     read(query, &[], |_, _| Ok(()))
 }
@@ -93,7 +93,7 @@ pub(super) fn kinds(query: &str) -> Result<BTreeSet<&'static str>, Fault> {
     read(query, &["only"], |_, value| {
         let named = value.split(',').map(|name| {
             let known = KINDS.iter().find(|kind| **kind == name).copied();
-            known.ok_or_else(|| format!("{name:?} is none of {}", KINDS.join(", ")))
+            known.ok_or_else(|| format!("{name:?} is not one of {}", KINDS.join(", ")))
         });
         kinds = named.collect::<Result<_, _>>()?;
         Ok(())
@@ -103,7 +103,10 @@ pub(super) fn kinds(query: &str) -> Result<BTreeSet<&'static str>, Fault> {
 
 /// That the item is not there any more that a part of a list was to begin behind.
 pub(super) fn gone() -> Fault {
-    Fault::of("after", "there is no such item any more: leave it out")
+    Fault::of(
+        "after",
+        "this item no longer exists; omit the parameter to start again",
+    )
 }
 
 /// Reads which records are wanted.
@@ -143,7 +146,7 @@ pub(super) fn asked(query: &str) -> Result<Asked, Fault> {
             "client" if value.is_empty() => {}
             "client" => {
                 let read = value.parse::<IpAddr>();
-                client = Some(read.map_err(|_| format!("{value:?} is no IP address"))?);
+                client = Some(read.map_err(|_| format!("{value:?} is not an IP address"))?);
             }
             "to" => to = Some(value).filter(|to| !to.is_empty()),
             _ => {
@@ -155,7 +158,7 @@ pub(super) fn asked(query: &str) -> Result<Asked, Fault> {
     })?;
     let (name, usual) = target.ok_or_else(|| Fault {
         parameter: None,
-        detail: "which name? Say name=NAME".to_owned(),
+        detail: "the name is missing; add name=NAME".to_owned(),
     })?;
     Ok(Asked {
         name,
@@ -188,7 +191,7 @@ fn name(text: &str) -> Result<(Name, Rtype), String> {
 fn limit(text: &str) -> Result<usize, String> {
     let limit = text.parse().ok();
     let limit = limit.filter(|limit| (1..=MAX_LIMIT).contains(limit));
-    limit.ok_or_else(|| format!("{text:?} is no number from 1 to {MAX_LIMIT}"))
+    limit.ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))
 }
 
 /// Reads a type.
@@ -196,7 +199,7 @@ fn rtype(text: &str) -> Result<Rtype, String> {
     let upper = text.to_ascii_uppercase();
     upper
         .parse()
-        .map_err(|_| format!("{text:?} is none, such as A or TYPE65"))
+        .map_err(|_| format!("{text:?} is not a record type, such as A or TYPE65"))
 }
 
 /// Hands each parameter to `take`, which says what is wrong with it. Each is one of `known`, and
@@ -212,13 +215,13 @@ pub(super) fn read(
         let Some(key) = known.iter().find(|known| **known == key) else {
             let shown: String = key.chars().take(48).collect();
             let detail = match known {
-                [] => "there are no parameters".to_owned(),
-                _ => format!("is none of {}", known.join(", ")),
+                [] => "this endpoint takes no parameters".to_owned(),
+                _ => format!("is not one of {}", known.join(", ")),
             };
             return Err(Fault::of(&shown, detail));
         };
         if seen.contains(key) {
-            return Err(Fault::of(key, "is there twice"));
+            return Err(Fault::of(key, "is given twice"));
         }
         seen.push(key);
         // Forms write a space like this.
@@ -259,22 +262,22 @@ mod tests {
     #[test]
     fn what_cannot_be_meant_is_refused_with_the_parameter() {
         for (query, parameter, detail) in [
-            ("", None, "which name? Say name=NAME"),
+            ("", None, "the name is missing; add name=NAME"),
             (
                 "name=a&type=NOPE",
                 Some("type"),
-                "type: \"NOPE\" is none, such as A or TYPE65",
+                "type: \"NOPE\" is not a record type, such as A or TYPE65",
             ),
-            ("name=a&name=b", Some("name"), "name: is there twice"),
+            ("name=a&name=b", Some("name"), "name: is given twice"),
             (
                 "name=a&client=me",
                 Some("client"),
-                "client: \"me\" is no IP address",
+                "client: \"me\" is not an IP address",
             ),
             (
                 "nam=a",
                 Some("nam"),
-                "nam: is none of name, type, client, to, resolve",
+                "nam: is not one of name, type, client, to, resolve",
             ),
             ("name=%zz", Some("name"), "name: cannot be read"),
         ] {
@@ -287,7 +290,7 @@ mod tests {
         let detail = |query| records(query).unwrap_err().detail;
         assert_eq!(
             detail("limit=0"),
-            "limit: \"0\" is no number from 1 to 1000"
+            "limit: \"0\" is not a number from 1 to 1000"
         );
         assert!(detail("limit=1001").ends_with("from 1 to 1000"));
         assert_eq!(
@@ -296,11 +299,11 @@ mod tests {
         );
         assert_eq!(
             kinds("only=status,news").unwrap_err().detail,
-            "only: \"news\" is none of status, change"
+            "only: \"news\" is not one of status, change"
         );
         assert_eq!(
             none("a=1").unwrap_err().detail,
-            "a: there are no parameters"
+            "a: this endpoint takes no parameters"
         );
     }
 

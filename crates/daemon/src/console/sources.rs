@@ -72,8 +72,8 @@ impl Console {
                 .iter()
                 .filter(|(it, lines)| it == file && *lines > 0);
             let bad = bad.next().map(|(_, lines)| match lines {
-                1 => "1 line is left out".to_owned(),
-                _ => format!("{lines} lines are left out"),
+                1 => "1 invalid line is ignored".to_owned(),
+                _ => format!("{lines} invalid lines are ignored"),
             });
             SourceItem {
                 kind: kind.to_owned(),

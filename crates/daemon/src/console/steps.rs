@@ -71,9 +71,10 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
                 stanza += 1;
                 forward(trace, stanza - 1, is_over)
             }
-            Kind::Dns64 if gathered.facts.rtype == "AAAA" && trace.asked_type == Rtype::A => {
-                ("passes", "asks for A, and translates".to_owned())
-            }
+            Kind::Dns64 if gathered.facts.rtype == "AAAA" && trace.asked_type == Rtype::A => (
+                "passes",
+                "looks up A records and translates them to AAAA".to_owned(),
+            ),
             // All lines of such a directive are asked as one.
             _ if let Some(step) = steps.last_mut().filter(|_| is_repeated) => {
                 step.written = step
@@ -140,14 +141,14 @@ fn heard(trace: &Trace, name: &str, kind: Kind) -> Option<Said> {
     let notes = trace.notes.iter().filter(|note| note.plugin == name);
     let note = notes.min_by_key(|note| note.word == Word::Passes)?;
     if kind == Kind::Last {
-        return Some(("answers", "takes all that comes so far".to_owned()));
+        return Some(("answers", "answers every query that reaches it".to_owned()));
     }
     Some(match &note.word {
-        Word::Passes => ("passes", "nothing to say".to_owned()),
-        Word::Decides => ("answers", "it decides".to_owned()),
-        Word::Denies => ("passes", "there is no such name in its zones".to_owned()),
-        Word::Rewrites(name) => ("passes", format!("asks for {name}")),
-        Word::Leads(name) => ("answers", format!("leads to {name}")),
+        Word::Passes => ("passes", "passes the query on".to_owned()),
+        Word::Decides => ("answers", "answers the query".to_owned()),
+        Word::Denies => ("passes", "the name does not exist in its zones".to_owned()),
+        Word::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
+        Word::Leads(name) => ("answers", format!("answers with a CNAME to {name}")),
     })
 }
 
@@ -186,7 +187,7 @@ fn local(
     let words = trace.local.layers.iter();
     let words: Vec<_> = words.filter(|word| mine.contains(&word.layer)).collect();
     if words.iter().all(|word| !word.serves) {
-        return ("skipped", "not asked about such names".to_owned());
+        return ("skipped", "does not handle this name".to_owned());
     }
     let figures = gathered.figures.layers.iter();
     let figures = figures.filter(|it| mine.contains(&it.layer));
@@ -205,18 +206,18 @@ fn local(
     match (has, decides && trace.plugin == name) {
         _ if is_in_zone && gathered.rows.iter().any(is_heard) => (
             "passes",
-            format!("gives the zone {}", answer(gathered, &mine)),
+            format!("adds to the zone: {}", answer(gathered, &mine)),
         ),
         _ if is_in_zone && gathered.rows.iter().any(is_hidden) => {
-            ("not_reached", "has it, and is not heard".to_owned())
+            ("not_reached", "has this name, but is shadowed".to_owned())
         }
-        _ if is_in_zone => ("passes", format!("{count}, nothing for this answer")),
-        _ if is_over && has => ("not_reached", "has it, and is not heard".to_owned()),
+        _ if is_in_zone => ("passes", format!("{count}, none used in this answer")),
+        _ if is_over && has => ("not_reached", "has this name, but is shadowed".to_owned()),
         _ if is_over => not_reached(),
         (_, true) if trace.local.end.is_some() => ("answers", answer(gathered, &mine)),
-        (_, true) => ("decides", format!("{count}, lets no unknown name pass")),
+        (_, true) => ("decides", format!("{count}, no match and no fallthrough")),
         (_, false) if names == 0 => ("passes", count),
-        (_, false) => ("passes", format!("{count}, not this one")),
+        (_, false) => ("passes", format!("{count}, no match")),
     }
 }
 
@@ -227,7 +228,7 @@ fn answer(gathered: &Gathered, layers: &[LayerId]) -> String {
     for held in gathered.rows.iter().filter(is_served).take(MAX_LINES) {
         let (rtype, value) = shown(&held.row.rdata);
         let value = value.trim_end_matches('.');
-        lines.push(format!("{rtype} {value} for {} s", held.row.ttl));
+        lines.push(format!("{rtype} {value}, TTL {} s", held.row.ttl));
         let label = held.owner.label.as_ref();
         let label = label.map_or_else(String::new, |label| format!(", label {label}"));
         let by = format!("{}{label}", held.owner.phrase());
@@ -244,11 +245,11 @@ fn cache(trace: &Trace, is_over: bool) -> Said {
     match &trace.kept {
         _ if is_over => not_reached(),
         Some(kept) => match kept.remaining {
-            Some(seconds) => ("answers", format!("kept for {seconds} s more")),
-            None => ("answers", "kept, though its time is up".to_owned()),
+            Some(seconds) => ("answers", format!("cached for another {seconds} s")),
+            None => ("answers", "expired, served stale".to_owned()),
         },
         None if trace.is_special || trace.is_client_refused => not_reached(),
-        None => ("passes", "not kept".to_owned()),
+        None => ("passes", "not cached".to_owned()),
     }
 }
 
@@ -263,10 +264,12 @@ fn forward(trace: &Trace, number: usize, is_over: bool) -> Said {
         _ if is_over => not_reached(),
         Some(outlook) => ("answers", upstreams(&outlook.upstreams)),
         None if is_own && trace.is_special => {
-            ("decides", "such names are not for upstreams".to_owned())
+            ("decides", "special-use names are not forwarded".to_owned())
         }
-        None if is_own && trace.is_client_refused => ("decides", "not for this client".to_owned()),
-        None => ("skipped", "not asked about such names".to_owned()),
+        None if is_own && trace.is_client_refused => {
+            ("decides", "client is not in allow_from".to_owned())
+        }
+        None => ("skipped", "does not handle this name".to_owned()),
     }
 }
 

@@ -60,7 +60,7 @@ impl Traffic {
             let look = (Instant::now(), self.totals());
             let mut looks = self.lock();
             looks.push_back(look);
-            if looks.len() > POINTS + MINUTE {
+            if looks.len() > POINTS {
                 looks.pop_front();
             }
         }
@@ -69,28 +69,10 @@ impl Traffic {
     /// What became of questions at each point of the chart, oldest first.
     pub(super) fn samples(&self) -> Vec<Sample> {
         let looks = self.lock();
-        let all = 1..looks.len();
-        let samples = all.filter_map(|index| {
-            let (now, totals) = looks.get(index)?;
-            let (then, before) = looks.get(index.saturating_sub(MINUTE))?;
-            Some(sample(&totals.since(before), *now - *then))
-        });
-        let mut samples: Vec<Sample> = samples.collect();
-        // Where nobody asks, the coast goes on as it was, and begins as it will be. Nothing fails.
-        let first = samples.iter().find(|sample| sample.rate > 0.0);
-        let mut last = first.copied().unwrap_or_default();
-        for sample in &mut samples {
-            if sample.rate > 0.0 {
-                last = *sample;
-            } else {
-                *sample = Sample {
-                    rate: 0.0,
-                    failed: 0.0,
-                    ..last
-                };
-            }
-        }
-        samples
+        let intervals = looks.iter().zip(looks.iter().skip(1));
+        intervals
+            .map(|((then, before), (now, totals))| sample(&totals.since(before), *now - *then))
+            .collect()
     }
 
     /// What became of questions within the last minute or so, and how long that is exactly.

@@ -76,7 +76,7 @@ pub(super) fn answers(upstream: &UpstreamState) -> String {
     match (failure(upstream), upstream.round_trip) {
         (Some(failure), _) => failure,
         (None, Some(time)) => format!("{:.0} ms", 1_000.0 * time.as_secs_f64()),
-        (None, None) => "not asked yet".to_owned(),
+        (None, None) => "not queried yet".to_owned(),
     }
 }
 
