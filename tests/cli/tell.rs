@@ -150,8 +150,8 @@ fn people_get_sentences_and_tables() -> anyhow::Result<()> {
     let site = Site::start(COREFILE)?;
     let at = format!("127.0.0.1:{}", site.ports.health);
     let explained = ask(&at, &["explain", "https://tv.example.org/x"])?;
-    let expected = "tv.example.org is 192.0.2.12. Line 7 of Corefile says so.\n\n\
-        *  hosts              A 192.0.2.12 for 3600 s  Corefile:4\n\
+    let expected = "tv.example.org is 192.0.2.12. The answer comes from line 7 of Corefile.\n\n\
+        *  hosts              A 192.0.2.12, TTL 3600 s  Corefile:4\n\
         \u{20}                     line 7 of Corefile\n";
     ensure!(
         explained.stdout == expected,
@@ -166,7 +166,9 @@ fn people_get_sentences_and_tables() -> anyhow::Result<()> {
     let status = ask(&at, &["status"])?;
     ensure!(status.code == Some(0), "{status:?}");
     ensure!(
-        status.stdout.starts_with("All is well. 2 names."),
+        status
+            .stdout
+            .starts_with("All is well. 2 names from the configuration."),
         "{status:?}"
     );
     Ok(())
@@ -230,11 +232,11 @@ fn what_is_wrong_with_a_question_is_said_in_a_line() -> anyhow::Result<()> {
         (&["explain", "a..b"][..], "name: "),
         (
             &["explain", "a", "NOPE"],
-            "type: \"NOPE\" is none, such as A or TYPE65",
+            "type: \"NOPE\" is not a record type, such as A or TYPE65",
         ),
         (
             &["explain", "a", "--to", ":1"],
-            "to: \":1\" is none of 127.0.0.1:",
+            "to: \":1\" is not one of 127.0.0.1:",
         ),
     ] {
         let ended = ask(&at, arguments)?;
@@ -246,7 +248,7 @@ fn what_is_wrong_with_a_question_is_said_in_a_line() -> anyhow::Result<()> {
         );
     }
     let (status, body) = http::get(site.ports.health, "/api/v1/explain?name=a&type=NOPE")?;
-    let expected = r#"{"detail":"type: \"NOPE\" is none, such as A or TYPE65","parameter":"type","status":400,"title":"Bad Request","type":"about:blank"}"#;
+    let expected = r#"{"detail":"type: \"NOPE\" is not a record type, such as A or TYPE65","parameter":"type","status":400,"title":"Bad Request","type":"about:blank"}"#;
     ensure!((status, &*body) == (400, expected), "{status} {body}");
     let stranger = http::request(site.ports.health, "GET", "/api/v1/status", &[])?;
     ensure!(stranger.status == 200, "{stranger:?}");

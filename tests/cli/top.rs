@@ -95,7 +95,7 @@ fn top_shows_the_server_until_somebody_presses_q() -> anyhow::Result<()> {
     };
     let checked = (|| {
         let screen = shows("nas.example.org")?;
-        for text in [" names  Portolan ", "ROUND-TRIP", &nobody, "came"] {
+        for text in [" names  Portolan ", "ROUND-TRIP", &nobody, "added"] {
             ensure!(screen.contains(text), "{text}: {screen}");
         }
         // It follows what happens, and what clients ask for since it does.
@@ -104,7 +104,7 @@ fn top_shows_the_server_until_somebody_presses_q() -> anyhow::Result<()> {
                 .client()
                 .query("nas.example.org", RecordType::TXT)?;
         }
-        shows("ASKED FOR MOST   NOTED\nnas.example.org  3\n")?;
+        shows("MOST QUERIED     SAMPLED QUERIES\nnas.example.org  3\n")?;
         let more = COREFILE.replace("@nobody", nobody.split(':').next_back().unwrap_or_default());
         let more = more.replace("192.0.2.10 nas", "192.0.2.10 nas.example.org tv");
         site.rewrite(&more)?;

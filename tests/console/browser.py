@@ -18,6 +18,11 @@ from playwright.sync_api import sync_playwright
 # Colours alone tell a dark page from a light one.
 ALL, CONTRAST = {"resultTypes": ["violations"]}, {"runOnly": ["color-contrast"], "resultTypes": ["violations"]}
 CHECK = "rules => axe.run(document, rules).then(found => found.violations)"
+WRAPPED = """() => [...document.querySelectorAll("th a, h1 span")].filter(name => {
+    const range = document.createRange();
+    range.selectNodeContents(name);
+    return new Set([...range.getClientRects()].filter(box => box.width).map(box => box.top)).size > 1;
+}).map(name => name.textContent)"""
 SIZES = {"wide": (1280, 900), "narrow": (360, 740)}
 
 
@@ -51,6 +56,8 @@ def look(browser, *urls):
                         faults.append(f"{where}: {fault['id']}: {fault['help']}: {nodes}")
                     if page.evaluate("document.documentElement.scrollWidth") > width:
                         faults.append(f"{where}: wider than the screen")
+                    if size == "wide":
+                        faults += [f"{where}: {text} wraps" for text in page.evaluate(WRAPPED)]
                     if pictures:
                         page.screenshot(path=f"{pictures}/{where.replace(' ', '-')}.png", full_page=True)
         faults += [f"{name}: {words}" for words in noted]

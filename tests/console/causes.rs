@@ -42,22 +42,22 @@ fn routers_aliases_and_an_engine_that_is_away_are_told() -> anyhow::Result<()> {
         port,
         "name=nas.example.org",
         "known",
-        "nas.example.org is 192.0.2.10. Router nas in nas.yml says so.",
+        "nas.example.org is 192.0.2.10. The answer comes from router nas in nas.yml.",
     )?;
     await_told(
         port,
         APP,
         "alias",
-        "app.example.org is an alias of cdn.example.net. Container web on this host says so. \
-         Upstreams are asked.",
+        "app.example.org is an alias of cdn.example.net. The answer comes from container web on \
+         this host. The query is forwarded upstream.",
     )?;
     engine.0.end();
     await_told(
         port,
         "name=new.example.org",
         "docker_away",
-        "Nobody here knows new.example.org. Docker has been away for # s, so a new container \
-         would not be seen. Upstreams are asked.",
+        "new.example.org is not a local name. Docker has been unreachable for # s, so new \
+         containers are not seen. The query is forwarded upstream.",
     )
 }
 
@@ -73,7 +73,7 @@ fn a_name_that_lingers_is_told() -> anyhow::Result<()> {
         site.ports.health,
         APP,
         "lingers",
-        "app.example.org is 192.0.2.10 for # s more. Container web on this host has stopped.",
+        "app.example.org is 192.0.2.10 for another # s. Container web on this host has stopped.",
     )
 }
 
@@ -90,8 +90,8 @@ fn names_of_another_member_are_told_with_it_also_when_it_is_away() -> anyhow::Re
         site.ports.health,
         APP,
         "known",
-        "app.example.org is 192.0.2.10 and 192.0.2.11. Container web on this host and container \
-         app on attic say so.",
+        "app.example.org is 192.0.2.10 and 192.0.2.11. The answer comes from container web on \
+         this host and container app on attic.",
     )?;
     // It says no good-bye, so it takes some probes to notice.
     drop(attic);
@@ -103,8 +103,9 @@ fn names_of_another_member_are_told_with_it_also_when_it_is_away() -> anyhow::Re
         site.ports.health,
         "name=wiki.example.org",
         "member_away",
-        "Nobody here knows wiki.example.org. Container app on attic had it until # s ago, and \
-         attic is away. Clients get no answer. -> See whether attic runs.",
+        "wiki.example.org is not a local name. Container app on attic had this name until # s \
+         ago, and attic is unreachable. Clients get no answer. -> Check that Portolan is running \
+         on attic.",
     )
 }
 
@@ -128,8 +129,9 @@ fn a_host_without_an_address_is_told() -> anyhow::Result<()> {
             site.ports.health,
             APP,
             "no_address",
-            "Nobody here knows app.example.org. Container web has it, and this host has no \
-             address to give. Clients get no answer. -> Set HOSTIP.",
+            "app.example.org is not a local name. Container web has this name, but the address of \
+             this host is unknown. Clients get no answer. -> Set HOSTIP to the address of this \
+             host.",
         )
     })
 }
@@ -150,21 +152,21 @@ fn all_that_keeps_a_name_from_upstreams_is_told_at_once() -> anyhow::Result<()> 
     let traefik = "traefik-externals {\ndirectory .\nhost_ip 192.0.2.10\n}";
     let forward = format!("forward . {}", upstream.addr());
     for (lines, remedy) in [
-        (forward.clone(), "there"),
+        (forward.clone(), ""),
         (
             format!("{traefik}\n{forward}"),
-            "there and to traefik-externals (Corefile:10)",
+            " and to traefik-externals (Corefile:10)",
         ),
         (
             traefik.to_owned(),
-            "there and to traefik-externals (Corefile:10), and forward to the server block,",
+            " and to traefik-externals (Corefile:10), and forward to the server block,",
         ),
     ] {
         let site = engine.serve_with("unknown_action drop", &lines, &[])?;
         let expected = format!(
-            "app.example.org gets no answer. Nobody here knows it, and docker-cluster \
-             (Corefile:4) lets no unknown name pass. -> Add fallthrough {remedy} to have \
-             upstreams asked."
+            "app.example.org gets no answer. It is not a local name, and docker-cluster \
+             (Corefile:4) has no fallthrough for this name. -> Add fallthrough to \
+             docker-cluster (Corefile:4){remedy} to resolve unknown names upstream."
         );
         await_told(site.ports.health, APP, "dropped", &expected)?;
     }
@@ -180,7 +182,7 @@ fn an_upstream_is_said_to_answer_once_it_has() -> anyhow::Result<()> {
         let status = || told(&site, "status").ok();
         wait_for(|| status().filter(|it| it.to_string().contains(text))).context(text)
     };
-    says("The upstream was not asked yet.")?;
+    says("The upstream has not been queried yet.")?;
     site.ports.address("www.example.net")?;
     says("The upstream answers.")?;
     Ok(())

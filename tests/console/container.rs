@@ -127,7 +127,7 @@ fn names_are_explained_in_a_container_that_can_write_nothing() -> anyhow::Result
     ];
     let told = wait_for(|| docker(&explain).ok());
     let told = told.with_context(|| format!("{:?}", docker(&explain)))?;
-    let expected = "nas.example.org is 192.0.2.1. Line 3 of /Corefile says so.\n";
+    let expected = "nas.example.org is 192.0.2.1. The answer comes from line 3 of /Corefile.\n";
     ensure!(told.starts_with(expected), "{told}");
     Ok(())
 }

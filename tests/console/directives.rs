@@ -13,7 +13,8 @@ fn a_translated_address_is_told_with_its_owner_and_not_counted() -> anyhow::Resu
     let lines = "dns64 {\nallow_ipv4\n}\nprometheus 127.0.0.1:@metrics";
     let site = engine.serve(lines, &[])?;
     let question = "name=app.example.org&type=AAAA";
-    let expected = "app.example.org is 64:ff9b::c000:20a. Container web on this host says so.";
+    let expected =
+        "app.example.org is 64:ff9b::c000:20a. The answer comes from container web on this host.";
     await_told(site.ports.health, question, "known", expected)?;
     let steps = &told(&site, &format!("explain?{question}"))?["steps"];
     ensure!(steps.to_string().contains("translates"), "{steps}");
@@ -27,7 +28,10 @@ fn all_lines_of_rewrite_are_one_step() -> anyhow::Result<()> {
     let lines = "rewrite name a.test b.test\nrewrite name c.test d.test";
     let site = engine.serve(lines, &[])?;
     let steps = &told(&site, "explain?name=c.test")?["steps"];
-    ensure!(steps[0]["text"] == "asks for d.test.", "{steps}");
+    ensure!(
+        steps[0]["text"] == "rewrites the name to d.test.",
+        "{steps}"
+    );
     ensure!(steps[0]["written"] == "Corefile:10, Corefile:11", "{steps}");
     ensure!(steps[1]["step"] == "docker-cluster", "{steps}");
     Ok(())
@@ -42,9 +46,9 @@ fn a_container_that_only_leaves_out_is_a_cause() -> anyhow::Result<()> {
         site.ports.health,
         "name=db.example.org",
         "not_selected",
-        "Nobody here knows db.example.org. Container db would have it, and \"only\" leaves it \
-         out. Clients get no answer. -> Change its label tier, or \"only\" in docker-cluster \
-         (Corefile:4).",
+        "db.example.org is not a local name. Container db has this name, but the \"only\" filter \
+         excludes it. Clients get no answer. -> Change its label tier, or \"only\" in \
+         docker-cluster (Corefile:4).",
     )?;
     Ok(())
 }

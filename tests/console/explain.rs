@@ -68,39 +68,40 @@ fn whatever_decides_is_told_as_clients_get_it() -> anyhow::Result<()> {
     let address = upstream.addr().to_string();
     let site = Site::start(&COREFILE.replace("UPSTREAM", &address))?;
     let port = site.ports.health;
-    let forwarded = format!("www.example.net is looked up upstream. {address} is asked.");
+    let forwarded =
+        format!("www.example.net is looked up upstream. The query is sent to {address}.");
     for (query, cause, expected) in [
         (
             "name=a.signed.example",
             "directive",
-            "a.signed.example is refused. tsig (Corefile:12) takes signed questions only. -> Sign \
-             the question, as dig -k does.",
+            "The query for a.signed.example is refused. tsig (Corefile:12) accepts only signed \
+             queries. -> Sign the query with a TSIG key, for example with dig -k.",
         ),
         (
             "name=x.odd.example",
             "directive",
-            "x.odd.example is 192.0.2.53. erratic (Corefile:22) says so.",
+            "x.odd.example is 192.0.2.53. The answer comes from erratic (Corefile:22).",
         ),
         (
             "name=a.view.example",
             "known",
-            "a.view.example is 192.0.2.9. Line 38 of Corefile says so.",
+            "a.view.example is 192.0.2.9. The answer comes from line 38 of Corefile.",
         ),
         (
             "name=a.view.example&client=10.1.1.1",
             "known",
-            "a.view.example is 10.0.0.1. Line 32 of Corefile says so.",
+            "a.view.example is 10.0.0.1. The answer comes from line 32 of Corefile.",
         ),
         ("name=www.example.net", "forwarded", &*forwarded),
         (
             "name=www.example.net&resolve=true",
             "forwarded",
-            "www.example.net is 192.0.2.1. An upstream says so.",
+            "www.example.net is 192.0.2.1. The answer comes from an upstream.",
         ),
         (
             "name=www.example.net&type=AAAA&resolve=true",
             "forwarded",
-            "www.example.net is 64:ff9b::c000:201. An upstream says so.",
+            "www.example.net is 64:ff9b::c000:201. The answer comes from an upstream.",
         ),
     ] {
         check(port, query, cause, expected)?;

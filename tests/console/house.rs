@@ -246,6 +246,10 @@ impl House {
             let names = (0..100).map(|name| format!("n{name}.c{number}.example.org"));
             engine.run(&format!("c{number}"), &names.collect::<Vec<_>>().join(","));
         }
+        if plan.more > 0 {
+            let name = "a-long-name-that-must-not-wrap.services.a.example.org";
+            engine.run("paperless-document-archive", name);
+        }
         let upstreams: Vec<Upstream> = match plan.answers {
             None => Vec::new(),
             Some(true) => vec![Upstream::answering(60)?, Upstream::answering(60)?],

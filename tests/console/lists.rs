@@ -133,7 +133,7 @@ fn lists_are_read_part_by_part() -> anyhow::Result<()> {
     }
     let (status, body) = http::get(site.ports.health, "/api/v1/upstreams?after=nobody")?;
     ensure!(
-        status == 400 && body.contains("no such item"),
+        status == 400 && body.contains("no longer exists"),
         "{status} {body}"
     );
     Ok(())
@@ -171,7 +171,7 @@ fn upstreams_and_sources_are_told_with_what_is_wrong() -> anyhow::Result<()> {
     ensure!(docker["name"] == "unix:///nobody/docker.sock", "{docker}");
     let hosts = of("hosts").context("no file")?;
     ensure!(hosts["names"] == 2, "{hosts}");
-    ensure!(hosts["problem"] == "1 line is left out", "{hosts}");
+    ensure!(hosts["problem"] == "1 invalid line is ignored", "{hosts}");
     ensure!(of("config").context("no lines")?["names"] == 1, "{list}");
     Ok(())
 }

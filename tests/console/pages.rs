@@ -100,7 +100,7 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
         "{seen}"
     );
     ensure!(
-        seen["text"] == "Container photos on this host says so.",
+        seen["text"] == "The answer comes from container photos on this host.",
         "{seen}"
     );
     Ok(())

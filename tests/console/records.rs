@@ -37,7 +37,7 @@ fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
     ensure!(told(&site, "status")?["names"] == 3);
     let explained = told(&site, "explain?name=app.example.org")?;
     ensure!(
-        explained["steps"][0]["text"] == "1 name, not this one",
+        explained["steps"][0]["text"] == "1 name, no match",
         "{explained}"
     );
     Ok(())

@@ -142,7 +142,7 @@ fn compare_explain(site: &Site, listener: &str, name: &str) -> anyhow::Result<BT
         let is_answered = row["value"]
             .as_str()
             .is_some_and(|it| addresses.contains(it));
-        let is_own = row["name"] == name && !explained.to_string().contains("asks for");
+        let is_own = row["name"] == name && !explained.to_string().contains("rewrites the name to");
         ensure!(
             !is_own || is_answered == (row["state"] == "served"),
             "clients get {addresses:?}, but explain has {row}"

@@ -50,7 +50,7 @@ fn in_a_zone_the_deeper_name_is_the_cause() -> anyhow::Result<()> {
         ),
         (
             "www.shop.example.org",
-            "There is no www.shop.example.org.",
+            "www.shop.example.org does not exist.",
             "NXDOMAIN",
         ),
     ] {
@@ -82,8 +82,8 @@ fn a_label_on_the_bare_domain_is_said_to_hide_public_records() -> anyhow::Result
     let remedy = "Add fallthrough_unsupported to docker-cluster (Corefile:4) to have other types \
                   forwarded.";
     let expected = format!(
-        "example.org has no MX record. It has A. Queries for a local name are not forwarded, so \
-         any MX record in the public zone is hidden. -> {remedy}"
+        "example.org has no MX record. The name has only A records. Queries for a local name are \
+         not forwarded, so any MX record in the public zone is hidden. -> {remedy}"
     );
     await_told(
         site.ports.health,
@@ -152,7 +152,7 @@ fn a_refusal_is_blamed_on_whoever_refused() -> anyhow::Result<()> {
     );
 
     let refused = told(&site, "explain?name=www.example.org&client=203.0.113.7")?;
-    let remedy = "Add its network to allow_from of forward (Corefile:11).";
+    let remedy = "Add the client's network to allow_from of forward (Corefile:11).";
     ensure!(refused["remedy"] == remedy, "{refused}");
     for (told, last) in [(relayed, "answers"), (refused, "decides")] {
         let results = [1, 2].map(|at| &told["steps"][at]["result"]);

@@ -38,62 +38,63 @@ fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
         (
             "app",
             "known",
-            "@ is 192.0.2.10. Container web on this host says so.",
+            "@ is 192.0.2.10. The answer comes from container web on this host.",
         ),
         (
             "x.apps",
             "wildcard",
-            "@ is 192.0.2.10. Container web on this host says so, by the wildcard \
-             *.apps.example.org.",
+            "@ is 192.0.2.10. The answer comes from container web on this host, through the \
+             wildcard *.apps.example.org.",
         ),
         (
             "both",
             "covered",
-            "@ is 192.0.2.99. Line 1 of lines says so. Container web on this host is not heard, \
-             because hosts comes first. -> Remove the line if the container is meant.",
+            "@ is 192.0.2.99. The answer comes from line 1 of lines. Container web on this host \
+             is shadowed by hosts, which runs first. -> Remove the line if the container should \
+             answer.",
         ),
         (
             "ns",
             "zone",
-            "@ is 192.0.2.1. The zone example.org (Corefile:11) says so.",
+            "@ is 192.0.2.1. The answer comes from the zone example.org (Corefile:11).",
         ),
         (
             "www",
             "zone",
-            "@ is an alias of app.example.org. The zone example.org (Corefile:11) says so. \
-             Clients get 192.0.2.10.",
+            "@ is an alias of app.example.org. The answer comes from the zone example.org \
+             (Corefile:11). Clients get 192.0.2.10.",
         ),
         (
             "mail",
             "hidden_by_zone",
-            "@ is 192.0.2.2. Container web on this host is not heard, because the zone \
-             example.org (Corefile:11) has records of its own for the name. -> Remove them if \
-             the container is meant, or choose another name.",
+            "@ is 192.0.2.2. Container web on this host is ignored, because the zone example.org \
+             (Corefile:11) has records of its own for the name. -> Remove those records if the \
+             container should answer, or choose another name.",
         ),
         (
             "a.sub",
             "hidden_by_zone",
-            "@ is delegated. Container web on this host is not heard, because the zone \
-             example.org (Corefile:11) hands sub.example.org to other servers. -> Choose a name \
-             outside of sub.example.org.",
+            "@ is delegated. Container web on this host is ignored, because the zone example.org \
+             (Corefile:11) delegates sub.example.org to other servers. -> Choose a name outside \
+             of sub.example.org.",
         ),
         (
             "other.sub",
             "delegated",
-            "@ is delegated. The zone example.org (Corefile:11) hands sub.example.org to other \
-             servers. Clients are referred to them.",
+            "@ is delegated. The zone example.org (Corefile:11) delegates sub.example.org to \
+             other servers. Clients are referred to them.",
         ),
         (
             "nobody",
             "not_in_zone",
-            "There is no @. The zone example.org (Corefile:11) does not have it. Clients get \
-             NXDOMAIN.",
+            "@ does not exist. The zone example.org (Corefile:11) does not contain this name. \
+             Clients get NXDOMAIN.",
         ),
         (
             "wrong",
             "wrong_label",
-            "Nobody here knows @. Container old has it in joyride.hostname, a label that is not \
-             read. Clients get NXDOMAIN. -> Give it the label joyride.host.name=@.",
+            "@ is not a local name. Container old has this name in joyride.hostname, a label that \
+             is not read. Clients get NXDOMAIN. -> Add the label joyride.host.name=@.",
         ),
     ] {
         let name = format!("{name}.example.org");
@@ -168,9 +169,9 @@ fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()>
         site.ports.health,
         "name=app.example.org",
         "hidden_by_zone",
-        "There is no app.example.org. Container web on this host is not heard, because the \
-         zone example.org (Corefile:10) was signed elsewhere. -> Add the name where the \
-         zone is signed.",
+        "app.example.org does not exist. Container web on this host is ignored, because the zone \
+         example.org (Corefile:10) was signed elsewhere. -> Add the name where the zone is \
+         signed.",
     )?;
     await_rows(
         &site,
@@ -192,8 +193,9 @@ fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
         site.ports.health,
         "name=www.example.org",
         "zone_missing",
-        "www.example.org fails. The zone example.org (Corefile:11) is not loaded. Clients \
-         get SERVFAIL. -> See whether its primary runs, and lets this host transfer it.",
+        "The lookup of www.example.org fails. The zone example.org (Corefile:11) is not loaded. \
+         Clients get SERVFAIL. -> Check that the primary is running and allows zone transfers to \
+         this host.",
     )?;
     await_raised(&site, "zone_missing", "The zone example.net is not loaded.")?;
     fs::write(site.process.directory().join("db"), ZONE)?;
@@ -206,7 +208,7 @@ fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
     );
     let (_, page) = http::get(site.ports.health, "/")?;
     ensure!(
-        page.contains("zone example.net</th><td>6 records"),
+        page.contains("Zone example.net</th><td>6 records"),
         "{page}"
     );
     Ok(())

@@ -67,15 +67,16 @@ fn names_that_containers_have_say_which_one() -> anyhow::Result<()> {
         "web.example.org",
         &web,
         "known",
-        "web.example.org is 192.168.16.61. Container @ on this host says so.",
+        "web.example.org is 192.168.16.61. The answer comes from container @ on this host.",
     )?;
     await_cause(
         &server,
         "both.example.org",
         &web,
         "covered",
-        "both.example.org is 192.0.2.99. Line 3 of hosts.txt says so. Container @ on this host is \
-         not heard, because hosts comes first. -> Remove the line if the container is meant.",
+        "both.example.org is 192.0.2.99. The answer comes from line 3 of hosts.txt. Container @ \
+         on this host is shadowed by hosts, which runs first. -> Remove the line if the container \
+         should answer.",
     )?;
     let proxy = engine.run_named("*.apps.example.org")?;
     await_cause(
@@ -83,8 +84,8 @@ fn names_that_containers_have_say_which_one() -> anyhow::Result<()> {
         "x.apps.example.org",
         &proxy,
         "wildcard",
-        "x.apps.example.org is 192.168.16.61. Container @ on this host says so, by the wildcard \
-         *.apps.example.org.",
+        "x.apps.example.org is 192.168.16.61. The answer comes from container @ on this host, \
+         through the wildcard *.apps.example.org.",
     )?;
     let label = names_label();
     let target = "portolan.target";
@@ -94,8 +95,8 @@ fn names_that_containers_have_say_which_one() -> anyhow::Result<()> {
         "cdn.example.org",
         &cdn,
         "alias",
-        "cdn.example.org is an alias of cdn.example.net. Container @ on this host says so. Clients \
-         get an empty answer.",
+        "cdn.example.org is an alias of cdn.example.net. The answer comes from container @ on \
+         this host. Clients get an empty answer.",
     )?;
     let one = engine.run_labelled(&[(&label, "a.example.org"), (target, "b.example.org")])?;
     let _two = engine.run_labelled(&[(&label, "b.example.org"), (target, "a.example.org")])?;
@@ -104,7 +105,7 @@ fn names_that_containers_have_say_which_one() -> anyhow::Result<()> {
         "a.example.org",
         &one,
         "alias_loop",
-        "a.example.org is an alias that leads back to itself. The way is a.example.org, \
+        "a.example.org is an alias that leads back to itself. The CNAME chain is a.example.org, \
          b.example.org. Clients get SERVFAIL. -> Change portolan.target of container @.",
     )
 }
@@ -121,7 +122,7 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
     let (cause, sentences) = told(server.health_port(), "name=ends.example.org")?;
     let is_told = sentences.starts_with("ends.example.org is 192.168.16.61 for ")
         && sentences.ends_with(&format!(
-            " s more. Container {} on this host has stopped.",
+            " s. Container {} on this host has stopped.",
             web.name()
         ));
     ensure!(cause == "lingers" && is_told, "{cause}: {sentences}");
@@ -130,8 +131,8 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
         "ends.example.org",
         &web,
         "stopped",
-        "Nobody here knows ends.example.org. Container @ has it, and is stopped. Clients get \
-         NXDOMAIN. -> docker start @",
+        "ends.example.org is not a local name. Container @ has this name, but is stopped. Clients \
+         get NXDOMAIN. -> Run docker start @",
     )?;
     web.remove()?;
     await_cause(
@@ -139,8 +140,8 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
         "ends.example.org",
         &web,
         "removed",
-        "Nobody here knows ends.example.org. Container @ on this host had it until # s ago. \
-         Clients get NXDOMAIN.",
+        "ends.example.org is not a local name. Container @ on this host had this name until # s \
+         ago. Clients get NXDOMAIN.",
     )
 }
 
@@ -168,37 +169,37 @@ fn containers_that_almost_have_a_name_are_told_why_not() -> anyhow::Result<()> {
             &wrong,
             "wrong_label",
             format!(
-                "Container @ has it in joyride.hostname, a label that is not read. Clients get \
-                 NXDOMAIN. -> Give it the label {label}=wrong.example.org."
+                "Container @ has this name in joyride.hostname, a label that is not read. Clients \
+                 get NXDOMAIN. -> Add the label {label}=wrong.example.org."
             ),
         ),
         (
             "url",
             &url,
             "bad_name",
-            "Container @ has \"http://url.example.org/\" in its label, which is no name. Clients \
-             get NXDOMAIN. -> Write url.example.org."
+            "Container @ has \"http://url.example.org/\" in its label, which is not a valid DNS \
+             name. Clients get NXDOMAIN. -> Change the label to url.example.org."
                 .to_owned(),
         ),
         (
             "ruled",
             &ruled,
             "rule_not_read",
-            "Container @ has it in a rule for Traefik, and rules are not read. Clients get \
-             NXDOMAIN. -> Add traefik_labels to docker-cluster (Corefile:7)."
+            "Container @ has this name in a Traefik rule, but Traefik labels are not read. \
+             Clients get NXDOMAIN. -> Add traefik_labels to docker-cluster (Corefile:7)."
                 .to_owned(),
         ),
         (
             "sick",
             &sick,
             "unhealthy",
-            "Container @ has it, and is not healthy. Clients get NXDOMAIN. -> docker inspect @ \
-             tells why."
+            "Container @ has this name, but is not healthy. Clients get NXDOMAIN. -> Run docker \
+             inspect @ to see why."
                 .to_owned(),
         ),
     ] {
         let name = format!("{name}.example.org");
-        let expected = format!("Nobody here knows {name}. {expected}");
+        let expected = format!("{name} is not a local name. {expected}");
         await_cause(&server, &name, container, cause, &expected)?;
     }
     Ok(())
@@ -223,9 +224,9 @@ fn a_container_of_another_server_block_is_told_with_both() -> anyhow::Result<()>
         "web.sub.example.org",
         &web,
         "other_block",
-        "Nobody here knows web.sub.example.org. Container @ has it in the server block \
-         \"example.org\" (Corefile:1), and sub.example.org (Corefile:15) is asked. Clients get \
-         NXDOMAIN. -> Add docker-cluster to sub.example.org.",
+        "web.sub.example.org is not a local name. Container @ has this name in the server block \
+         \"example.org\" (Corefile:1), but the query goes to sub.example.org (Corefile:15). \
+         Clients get NXDOMAIN. -> Add docker-cluster to sub.example.org.",
     )
 }
 
@@ -238,8 +239,8 @@ fn what_a_container_writes_is_text_for_whoever_reads() -> anyhow::Result<()> {
     let hostile = "http://evil.example.org/\u{1b}[31m<script>\u{202e}";
     let evil = engine.run_named(hostile)?;
     pause(Duration::from_millis(100));
-    let expected = "Nobody here knows evil.example.org. Container @ has \
-                    \"http://evil.example.org/\\u{1b}[31m<script>\\u{202e}\" in its label, which is no \
-                    name. Clients get NXDOMAIN. -> Write evil.example.org.";
+    let expected = "evil.example.org is not a local name. Container @ has \
+     \"http://evil.example.org/\\u{1b}[31m<script>\\u{202e}\" in its label, which is not a valid \
+     DNS name. Clients get NXDOMAIN. -> Change the label to evil.example.org.";
     await_cause(&server, "evil.example.org", &evil, "bad_name", expected)
 }

@@ -138,41 +138,43 @@ fn names_of_files_are_explained_by_their_lines() -> anyhow::Result<()> {
         (
             "name=nas.example.org",
             "known",
-            "nas.example.org is 192.0.2.99. Line 3 of hosts.txt says so.",
+            "nas.example.org is 192.0.2.99. The answer comes from line 3 of hosts.txt.",
         ),
         (
             "name=inline.example.org",
             "known",
-            "inline.example.org is 192.0.2.7. Line 5 of Corefile says so.",
+            "inline.example.org is 192.0.2.7. The answer comes from line 5 of Corefile.",
         ),
         (
             "name=x.apps.example.org",
             "wildcard",
-            "x.apps.example.org is 192.0.2.10. Line 5 of hosts.txt says so, by the wildcard \
-             *.apps.example.org.",
+            "x.apps.example.org is 192.0.2.10. The answer comes from line 5 of hosts.txt, through \
+             the wildcard *.apps.example.org.",
         ),
         (
             "name=nas.example.org&type=AAAA",
             "other_type",
-            "nas.example.org has no AAAA record. It has A, so an empty answer is right.",
+            "nas.example.org has no AAAA record. The name has only A records, so the answer is \
+             empty.",
         ),
         (
             "name=bad.example.org",
             "bad_line",
-            "Nobody here knows bad.example.org. Line 4 of hosts.txt has it, and does not begin with \
-             an IP address. Clients get SERVFAIL. -> Mend the line.",
+            "bad.example.org is not a local name. Line 4 of hosts.txt has this name, but does not \
+             begin with an IP address. Clients get SERVFAIL. -> Fix that line.",
         ),
         (
             "name=nsa.example.org",
             "misspelled",
-            "Nobody here knows nsa.example.org. Close to it is nas.example.org. Clients get \
+            "nsa.example.org is not a local name. Did you mean nas.example.org? Clients get \
              SERVFAIL.",
         ),
         (
             "name=nobody.example.org",
             "nowhere",
-            "nobody.example.org fails. Nobody here knows it, and there is nobody else to ask. \
-             Clients get SERVFAIL. -> Add forward, or take fallthrough away.",
+            "The lookup of nobody.example.org fails. It is not a local name, and no upstream is \
+             configured for it. Clients get SERVFAIL. -> Add forward to the server block, or \
+             remove fallthrough.",
         ),
         (
             "name=nas.example.org&type=AXFR",
@@ -182,8 +184,8 @@ fn names_of_files_are_explained_by_their_lines() -> anyhow::Result<()> {
         (
             "name=example.net",
             "no_block",
-            "No server block is for example.net. Clients get REFUSED. -> Add a block for it, or \
-             for \".\".",
+            "No server block matches example.net. Clients get REFUSED. -> Add a server block for \
+             the zone of this name, or for \".\".",
         ),
     ] {
         check(port, query, cause, expected)?;
@@ -207,7 +209,8 @@ fn who_gets_a_whole_zone_is_left_to_transfer() -> anyhow::Result<()> {
     let path = "/api/v1/explain?name=example.org&type=AXFR";
     let (status, body) = http::get(site.ports.health, path)?;
     ensure!(status == 400, "{status} {body}");
-    let expected = "type: transfer (Corefile:5) says who gets a whole zone";
+    let expected =
+        "type: transfer (Corefile:5) controls zone transfers, which explain does not simulate";
     ensure!(body.contains(expected), "{body}");
     Ok(())
 }
@@ -220,7 +223,8 @@ fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
         site.ports.health,
         "name=nobody.example.org",
         "whoami",
-        "nobody.example.org is whoever asks. whoami (Corefile:3) answers all that nobody knows.",
+        "nobody.example.org resolves to the client's own address. whoami (Corefile:3) answers \
+         queries for all unknown names.",
     )?;
     let dropped = ALONE.replace("fallthrough", "unknown_action drop");
     let site = start(&dropped)?;
@@ -228,9 +232,9 @@ fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
         site.ports.health,
         "name=nobody.example.org",
         "dropped",
-        "nobody.example.org gets no answer. Nobody here knows it, and hosts (Corefile:4) lets no \
-         unknown name pass. -> Add fallthrough there, and forward to the server block, to \
-         have upstreams asked.",
+        "nobody.example.org gets no answer. It is not a local name, and hosts (Corefile:4) has no \
+         fallthrough for this name. -> Add fallthrough to hosts (Corefile:4), and forward to the \
+         server block, to resolve unknown names upstream.",
     )?;
     let denied = ALONE.replace("fallthrough", "unknown_action nxdomain");
     let site = start(&denied)?;
@@ -238,9 +242,9 @@ fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
         site.ports.health,
         "name=nobody.example.org",
         "unknown",
-        "Nobody here knows nobody.example.org. hosts (Corefile:4) lets no unknown name pass. \
-         Clients get NXDOMAIN. -> Add fallthrough there, and forward to the server block, to \
-         have upstreams asked.",
+        "nobody.example.org is not a local name. hosts (Corefile:4) has no fallthrough for this \
+         name. Clients get NXDOMAIN. -> Add fallthrough to hosts (Corefile:4), and forward to the \
+         server block, to resolve unknown names upstream.",
     )
 }
 
@@ -268,16 +272,18 @@ fn what_upstreams_have_to_do_with_a_name_is_explained() -> anyhow::Result<()> {
     );
     let site = start(&corefile)?;
     let port = site.ports.health;
-    let forwarded =
-        format!("www.example.net is looked up upstream. {first} is asked first, then {second}.");
+    let forwarded = format!(
+        "www.example.net is looked up upstream. The query is sent to {first} first, then to \
+         {second}."
+    );
     check(port, "name=www.example.net", "forwarded", &forwarded)?;
     ensure!(upstream.count() == 0, "an explanation sends nothing");
     check(
         port,
         "name=www.example.net&client=203.0.113.7",
         "client_refused",
-        "Nobody here knows www.example.net. 203.0.113.7 may not have it looked up, and gets REFUSED. \
-         -> Add its network to allow_from of forward (Corefile:5).",
+        "www.example.net is not a local name. Queries from 203.0.113.7 are not forwarded, so it \
+         gets REFUSED. -> Add the client's network to allow_from of forward (Corefile:5).",
     )?;
     for name in ["www.example.net", "none.example.net"] {
         site.ports.client().query(name, RecordType::A)?;
@@ -291,12 +297,12 @@ fn what_upstreams_have_to_do_with_a_name_is_explained() -> anyhow::Result<()> {
         (
             "none.example.net",
             "denied",
-            "There is no none.example.net.",
+            "none.example.net does not exist.",
         ),
     ] {
         let expected = format!(
-            "{title} An upstream said so, and the cache keeps it for # s more. -> portolan flush \
-             {name}, if that is old."
+            "{title} The answer came from an upstream and is cached for another # s. -> If the \
+             answer is out of date, run portolan flush {name}"
         );
         await_told(port, &format!("name={name}"), cause, &expected)?;
     }
@@ -327,8 +333,8 @@ fn upstreams_that_fail_are_told_by_what_they_do() -> anyhow::Result<()> {
     ]
     .map(|failures| {
         format!(
-            "www.example.net fails. {failures}, so clients get SERVFAIL. -> See whether this host \
-             reaches them."
+            "The lookup of www.example.net fails. {failures}, so clients get SERVFAIL. -> Check \
+             that this host can reach the upstreams."
         )
     });
     let mut last = None;
@@ -343,7 +349,7 @@ fn upstreams_that_fail_are_told_by_what_they_do() -> anyhow::Result<()> {
     for part in [
         &format!("{gone} refuses"),
         &format!("{frozen} times out"),
-        ", so clients get SERVFAIL. -> See whether this host reaches them.",
+        ", so clients get SERVFAIL. -> Check that this host can reach the upstreams.",
     ] {
         check_shown(site.ports.health, "name=www.example.net", part)?;
     }
@@ -367,7 +373,7 @@ fn special_names_are_not_for_public_upstreams() -> anyhow::Result<()> {
         site.ports.health,
         "name=printer.local",
         "special",
-        "printer.local is for the local network. Public upstreams are not asked (RFC 6762). \
-         Clients get NXDOMAIN.",
+        "printer.local is reserved for local networks. It is not forwarded to public upstreams \
+         (RFC 6762). Clients get NXDOMAIN.",
     )
 }

@@ -31,24 +31,28 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
     let names = "app.example.org hand.example.org app.example.net";
     engine.control().run(container("a", names, "198.51.100.7"));
     for (name, state, expected) in [
-        ("app.example.org", "published", "rfc2136 publishes it."),
+        (
+            "app.example.org",
+            "published",
+            "rfc2136 publishes this name.",
+        ),
         (
             "hand.example.org",
             "manual",
-            "rfc2136 does not publish it: its record of type A was not created by this \
+            "rfc2136 does not publish this name: its record of type A was not created by this \
              publisher. -> Stop any other program that updates the record, then run portolan \
              publish --take-over hand.example.org",
         ),
         (
             "app.example.net",
             "outside",
-            "rfc2136 does not publish it: it is in none of the zones.",
+            "rfc2136 does not publish this name: it is in none of the zones.",
         ),
         (
             "local.example.org",
             "unwanted",
-            "rfc2136 does not publish it: no running container asks for that. -> To publish it, \
-             give a container the label external-dns.io/hostname=local.example.org.",
+            "rfc2136 does not publish this name: no running container requests it. -> To publish \
+             it, give a container the label external-dns.io/hostname=local.example.org.",
         ),
     ] {
         await_state(site, name, state, expected)?;
@@ -58,14 +62,17 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
         port,
         "name=app.example.org",
         "only_published",
-        "Nobody here knows app.example.org. Container name-a has it in a label for other \
-         servers. Clients get no answer. -> To have it answered here too, add the label \
-         joyride.host.name=app.example.org.",
+        "app.example.org is not a local name. Container name-a has this name in a label that only \
+         publishes it to other DNS servers. Clients get no answer. -> To serve the name here too, \
+         add the label joyride.host.name=app.example.org.",
     )?;
     let elsewhere = told(site, "explain?name=www.example.com")?;
     ensure!(elsewhere["publications"][0].is_null(), "{elsewhere}");
     let (_, page) = http::get(port, "/")?;
-    ensure!(page.contains("<td>rfc2136</td><td>1 of 3</td>"), "{page}");
+    ensure!(
+        page.contains("<td>rfc2136</td><td>1 of 3 names</td>"),
+        "{page}"
+    );
 
     let api = Api(told(site, "openapi.json")?);
     api.check("get", "/publish", &told(site, "publish")?)?;
@@ -120,7 +127,7 @@ fn a_dry_run_is_not_told_as_published() -> anyhow::Result<()> {
         site,
         "app.example.org",
         "dry_run",
-        "this is a dry run. -> Take dry_run away.",
+        "this is a dry run. -> Remove dry_run to apply the changes.",
     )
 }
 
@@ -149,8 +156,13 @@ fn names_are_told_in_zones_that_the_provider_names() -> anyhow::Result<()> {
     for account in PROVIDERS {
         let app = container("a", "app.example.org app.example.net", "198.51.100.7");
         let Publisher { site, .. } = &Publisher::with(&mock.directive(account, ""), [app])?;
-        await_state(site, "app.example.org", "published", "publishes it.")?;
-        await_state(site, "app.example.net", "outside", "does not publish it")?;
+        await_state(site, "app.example.org", "published", "publishes this name.")?;
+        await_state(
+            site,
+            "app.example.net",
+            "outside",
+            "does not publish this name",
+        )?;
     }
     Ok(())
 }

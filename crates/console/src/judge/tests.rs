@@ -95,23 +95,23 @@ fn names_that_are_known_say_who_says_so() {
         (
             known(&["192.0.2.10"], vec![web()]),
             "known",
-            "@ is 192.0.2.10. Container web on this host says so.",
+            "@ is 192.0.2.10. The answer comes from container web on this host.",
         ),
         (
             known(&["192.0.2.10", "192.0.2.11"], both),
             "known",
-            "@ is 192.0.2.10 and 192.0.2.11. Container web on this host and container app on \
-             attic say so.",
+            "@ is 192.0.2.10 and 192.0.2.11. The answer comes from container web on this host and \
+             container app on attic.",
         ),
         (
             known(&["192.0.2.99"], vec![line(3)]),
             "known",
-            "@ is 192.0.2.99. Line 3 of /etc/hosts.d/hosts says so.",
+            "@ is 192.0.2.99. The answer comes from line 3 of /etc/hosts.d/hosts.",
         ),
         (
             known(&["192.0.2.10"], vec![router]),
             "known",
-            "@ is 192.0.2.10. Router nas in nas.yml says so.",
+            "@ is 192.0.2.10. The answer comes from router nas in nas.yml.",
         ),
         (
             Facts {
@@ -119,7 +119,7 @@ fn names_that_are_known_say_who_says_so() {
                 ..known(&["192.0.2.10"], vec![web()])
             },
             "lingers",
-            "@ is 192.0.2.10 for 3 s more. Container web on this host has stopped.",
+            "@ is 192.0.2.10 for another 3 s. Container web on this host has stopped.",
         ),
         (
             Facts {
@@ -127,8 +127,9 @@ fn names_that_are_known_say_who_says_so() {
                 ..known(&["192.0.2.99"], vec![line(3)])
             },
             "covered",
-            "@ is 192.0.2.99. Line 3 of /etc/hosts.d/hosts says so. Container web on this host is \
-             not heard, because hosts comes first. -> Remove the line if the container is meant.",
+            "@ is 192.0.2.99. The answer comes from line 3 of /etc/hosts.d/hosts. Container web \
+             on this host is shadowed by hosts, which runs first. -> Remove the line if the \
+             container should answer.",
         ),
         (
             Facts {
@@ -136,7 +137,8 @@ fn names_that_are_known_say_who_says_so() {
                 ..known(&["192.0.2.10"], vec![container("proxy", true)])
             },
             "wildcard",
-            "@ is 192.0.2.10. Container proxy on this host says so, by the wildcard *.example.org.",
+            "@ is 192.0.2.10. The answer comes from container proxy on this host, through the \
+             wildcard *.example.org.",
         ),
     ] {
         check(&facts, cause, expected);
@@ -156,8 +158,8 @@ fn aliases_and_other_types_are_told() {
                 ..known(&[], vec![web()])
             },
             "alias_loop",
-            "@ is an alias that leads back to itself. The way is @, b.example.org. Clients get \
-             SERVFAIL. -> Change portolan.target of container web.",
+            "@ is an alias that leads back to itself. The CNAME chain is @, b.example.org. \
+             Clients get SERVFAIL. -> Change portolan.target of container web.",
         ),
         (
             Facts {
@@ -166,8 +168,8 @@ fn aliases_and_other_types_are_told() {
                 ..known(&[], vec![web()])
             },
             "alias",
-            "@ is an alias of cdn.example.net. Container web on this host says so. Upstreams are \
-             asked.",
+            "@ is an alias of cdn.example.net. The answer comes from container web on this host. \
+             The query is forwarded upstream.",
         ),
         (
             Facts {
@@ -176,7 +178,7 @@ fn aliases_and_other_types_are_told() {
                 ..known(&[], vec![web()])
             },
             "other_type",
-            "@ has no AAAA record. It has A, so an empty answer is right.",
+            "@ has no AAAA record. The name has only A records, so the answer is empty.",
         ),
     ] {
         check(&facts, cause, expected);
@@ -192,13 +194,14 @@ fn who_almost_has_a_name_is_told() {
             web(),
             Suspicion::Stopped,
             "stopped",
-            "Container web has it, and is stopped. % -> docker start web",
+            "Container web has this name, but is stopped. % -> Run docker start web",
         ),
         (
             web(),
             Suspicion::Unhealthy,
             "unhealthy",
-            "Container web has it, and is not healthy. % -> docker inspect web tells why.",
+            "Container web has this name, but is not healthy. % -> Run docker inspect web to see \
+             why.",
         ),
         (
             web(),
@@ -207,8 +210,8 @@ fn who_almost_has_a_name_is_told() {
                 right: text("joyride.host.name"),
             },
             "wrong_label",
-            "Container web has it in joyride.hostname, a label that is not read. % -> Give it the \
-             label joyride.host.name=@.",
+            "Container web has this name in joyride.hostname, a label that is not read. % -> Add \
+             the label joyride.host.name=@.",
         ),
         (
             web(),
@@ -216,7 +219,8 @@ fn who_almost_has_a_name_is_told() {
                 text: format!("http://{NAME}/"),
             },
             "bad_name",
-            "Container web has \"http://@/\" in its label, which is no name. % -> Write @.",
+            "Container web has \"http://@/\" in its label, which is not a valid DNS name. % -> \
+             Change the label to @.",
         ),
         (
             web(),
@@ -224,8 +228,8 @@ fn who_almost_has_a_name_is_told() {
                 written: text("Corefile:5"),
             },
             "rule_not_read",
-            "Container web has it in a rule for Traefik, and rules are not read. % -> Add \
-             traefik_labels to docker-cluster (Corefile:5).",
+            "Container web has this name in a Traefik rule, but Traefik labels are not read. % -> \
+             Add traefik_labels to docker-cluster (Corefile:5).",
         ),
         (
             line(4),
@@ -233,25 +237,26 @@ fn who_almost_has_a_name_is_told() {
                 fault: text("does not begin with an IP address"),
             },
             "bad_line",
-            "Line 4 of /etc/hosts.d/hosts has it, and does not begin with an IP address. % -> Mend \
-             the line.",
+            "Line 4 of /etc/hosts.d/hosts has this name, but does not begin with an IP address. % \
+             -> Fix that line.",
         ),
         (
             web(),
             Suspicion::NoAddress,
             "no_address",
-            "Container web has it, and this host has no address to give. % -> Set HOSTIP.",
+            "Container web has this name, but the address of this host is unknown. % -> Set \
+             HOSTIP to the address of this host.",
         ),
         (
             web(),
             Suspicion::OtherBlock(told(".", Some("Corefile:1"))),
             "other_block",
-            "Container web has it in the server block \".\" (Corefile:1), and example.org \
-             (Corefile:20) is asked. % -> Add docker-cluster to example.org.",
+            "Container web has this name in the server block \".\" (Corefile:1), but the query \
+             goes to example.org (Corefile:20). % -> Add docker-cluster to example.org.",
         ),
     ] {
         for (heard, effect) in [
-            (Heard::Upstreams, "Upstreams are asked."),
+            (Heard::Upstreams, "The query is forwarded upstream."),
             (response("NXDOMAIN", &[]), "Clients get NXDOMAIN."),
             (Heard::Nothing, "Clients get no answer."),
         ] {
@@ -264,7 +269,7 @@ fn who_almost_has_a_name_is_told() {
                 suspects: vec![suspect],
                 ..facts()
             };
-            let expected = format!("Nobody here knows @. {}", expected.replace('%', effect));
+            let expected = format!("@ is not a local name. {}", expected.replace('%', effect));
             check(&facts, cause, &expected);
         }
     }
@@ -280,8 +285,8 @@ fn the_root_block_is_named_in_a_remedy() {
         }],
         ..facts()
     };
-    let expected = "Nobody here knows @. Container web has it in the server block \"lan\", and \
-                    \".\" is asked. Upstreams are asked. -> Add docker-cluster to \".\".";
+    let expected = "@ is not a local name. Container web has this name in the server block \"lan\", but the \
+     query goes to \".\". The query is forwarded upstream. -> Add docker-cluster to \".\".";
     check(&facts, "other_block", expected);
 }
 
@@ -299,14 +304,15 @@ fn who_had_a_name_is_told_and_who_may_have_one() {
         (
             gone(container("app", false), true),
             "member_away",
-            "Nobody here knows @. Container app on attic had it until 5 min ago, and attic is \
-             away. Upstreams are asked. -> See whether attic runs.",
+            "@ is not a local name. Container app on attic had this name until 5 min ago, and \
+             attic is unreachable. The query is forwarded upstream. -> Check that Portolan is \
+             running on attic.",
         ),
         (
             gone(container("web", true), false),
             "removed",
-            "Nobody here knows @. Container web on this host had it until 5 min ago. Upstreams \
-             are asked.",
+            "@ is not a local name. Container web on this host had this name until 5 min ago. The \
+             query is forwarded upstream.",
         ),
         (
             Facts {
@@ -314,8 +320,8 @@ fn who_had_a_name_is_told_and_who_may_have_one() {
                 ..facts()
             },
             "docker_away",
-            "Nobody here knows @. Docker has been away for 5 min, so a new container would not be \
-             seen. Upstreams are asked.",
+            "@ is not a local name. Docker has been unreachable for 5 min, so new containers are \
+             not seen. The query is forwarded upstream.",
         ),
         (
             Facts {
@@ -323,7 +329,8 @@ fn who_had_a_name_is_told_and_who_may_have_one() {
                 ..facts()
             },
             "misspelled",
-            "Nobody here knows @. Close to it is api.example.org. Upstreams are asked.",
+            "@ is not a local name. Did you mean api.example.org? The query is forwarded \
+             upstream.",
         ),
     ] {
         check(&facts, cause, expected);
@@ -345,7 +352,8 @@ fn what_becomes_of_an_unknown_name_is_told() {
                 ..facts()
             },
             "no_block",
-            "No server block is for @. Clients get REFUSED. -> Add a block for it, or for \".\".",
+            "No server block matches @. Clients get REFUSED. -> Add a server block for the zone \
+             of this name, or for \".\".",
         ),
         (
             Facts {
@@ -359,7 +367,8 @@ fn what_becomes_of_an_unknown_name_is_told() {
         (
             decided("whoami", response("NOERROR", &[])),
             "whoami",
-            "@ is whoever asks. whoami (Corefile:5) answers all that nobody knows.",
+            "@ resolves to the client's own address. whoami (Corefile:5) answers queries for all \
+             unknown names.",
         ),
         (
             Facts {
@@ -367,20 +376,22 @@ fn what_becomes_of_an_unknown_name_is_told() {
                 ..facts()
             },
             "nowhere",
-            "@ fails. Nobody here knows it, and there is nobody else to ask. Clients get \
-             SERVFAIL. -> Add forward, or take fallthrough away.",
+            "The lookup of @ fails. It is not a local name, and no upstream is configured for it. \
+             Clients get SERVFAIL. -> Add forward to the server block, or remove fallthrough.",
         ),
         (
             decided("docker-cluster", Heard::Nothing),
             "dropped",
-            "@ gets no answer. Nobody here knows it, and docker-cluster (Corefile:5) lets no \
-             unknown name pass. -> Add fallthrough there to have upstreams asked.",
+            "@ gets no answer. It is not a local name, and docker-cluster (Corefile:5) has no \
+             fallthrough for this name. -> Add fallthrough to docker-cluster (Corefile:5) to \
+             resolve unknown names upstream.",
         ),
         (
             decided("docker-cluster", response("NXDOMAIN", &[])),
             "unknown",
-            "Nobody here knows @. docker-cluster (Corefile:5) lets no unknown name pass. Clients \
-             get NXDOMAIN. -> Add fallthrough there to have upstreams asked.",
+            "@ is not a local name. docker-cluster (Corefile:5) has no fallthrough for this name. \
+             Clients get NXDOMAIN. -> Add fallthrough to docker-cluster (Corefile:5) to resolve \
+             unknown names upstream.",
         ),
         (
             Facts {
@@ -390,8 +401,8 @@ fn what_becomes_of_an_unknown_name_is_told() {
                 ..decided("forward", response("REFUSED", &[]))
             },
             "client_refused",
-            "Nobody here knows @. 203.0.113.7 may not have it looked up, and gets REFUSED. -> Add \
-             its network to allow_from of forward (Corefile:13).",
+            "@ is not a local name. Queries from 203.0.113.7 are not forwarded, so it gets \
+             REFUSED. -> Add the client's network to allow_from of forward (Corefile:13).",
         ),
         (
             Facts {
@@ -401,8 +412,8 @@ fn what_becomes_of_an_unknown_name_is_told() {
                 ..facts()
             },
             "special",
-            "printer.local is for the local network. Public upstreams are not asked (RFC 6762). \
-             Clients get NXDOMAIN.",
+            "printer.local is reserved for local networks. It is not forwarded to public \
+             upstreams (RFC 6762). Clients get NXDOMAIN.",
         ),
     ] {
         check(&facts, cause, expected);
@@ -432,25 +443,26 @@ fn what_upstreams_have_said_and_who_is_asked_is_told() {
         (
             kept(response("NOERROR", &["203.0.113.5"]), 212),
             "cached",
-            "@ is 203.0.113.5. An upstream said so, and the cache keeps it for 212 s more. -> \
-             portolan flush @, if that is old.",
+            "@ is 203.0.113.5. The answer came from an upstream and is cached for another 212 s. \
+             -> If the answer is out of date, run portolan flush @",
         ),
         (
             kept(response("NXDOMAIN", &[]), 25),
             "denied",
-            "There is no @. An upstream said so, and the cache keeps it for 25 s more. -> \
-             portolan flush @, if that is old.",
+            "@ does not exist. The answer came from an upstream and is cached for another 25 s. \
+             -> If the answer is out of date, run portolan flush @",
         ),
         (
             upstreams([Some("refuses"), Some("times out")]),
             "no_upstream",
-            "@ fails. 127.0.0.2:53 refuses and 127.0.0.3:53 times out, so clients get SERVFAIL. \
-             -> See whether this host reaches them.",
+            "The lookup of @ fails. 127.0.0.2:53 refuses and 127.0.0.3:53 times out, so clients \
+             get SERVFAIL. -> Check that this host can reach the upstreams.",
         ),
         (
             upstreams([None, Some("times out")]),
             "forwarded",
-            "@ is looked up upstream. 127.0.0.2:53 is asked first, then 127.0.0.3:53.",
+            "@ is looked up upstream. The query is sent to 127.0.0.2:53 first, then to \
+             127.0.0.3:53.",
         ),
     ] {
         check(&facts, cause, expected);

@@ -34,7 +34,7 @@ impl Console {
         let mut home = Home {
             label: self.0.at_work.load().label(),
             samples: self.0.traffic.samples(),
-            places: self.places(&census, host),
+            places: self.places(&census),
             names_by_source: census.origins.values().sum(),
             has_zones: self
                 .0
@@ -101,7 +101,7 @@ impl Console {
     }
 
     /// Where names come from: this host first, then other members, then files.
-    fn places(&self, census: &Census, host: &str) -> Vec<(String, String)> {
+    fn places(&self, census: &Census) -> Vec<(String, String)> {
         let mut here = 0;
         let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
         let mut others = Vec::new();
@@ -110,8 +110,11 @@ impl Console {
             match origin {
                 Origin::Engine(_) => here += names,
                 Origin::Member(id) => *elsewhere.entry(id).or_default() += names,
-                Origin::HostsFile(path) => add(path),
-                Origin::TraefikFile(path) => add(path.rsplit('/').next().unwrap_or(path)),
+                Origin::HostsFile(path) => add(&format!("File {path}")),
+                Origin::TraefikFile(path) => add(&format!(
+                    "Traefik file {}",
+                    path.rsplit('/').next().unwrap_or(path)
+                )),
                 Origin::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
                 Origin::Inline => add("Configuration"),
             }
@@ -153,7 +156,7 @@ impl Console {
                 .keys()
                 .filter(|it| matches!(it, Origin::Engine(_)));
             match engines.count() {
-                1 => (format!("Containers on {host}"), known),
+                1 => ("Containers".to_owned(), known),
                 hosts => (format!("Containers on {hosts} hosts"), known),
             }
         });
