@@ -147,6 +147,6 @@ fn the_corefile_of_joyride_has_the_page_at_its_port() -> anyhow::Result<()> {
             .filter(|(status, _)| *status == 200)
     });
     let (_, page) = page.with_context(|| format!("{:?}", http::get(port, "/")))?;
-    ensure!(page.contains("<h1>") && page.contains("Portolan"), "{page}");
+    ensure!(page.contains("<h1") && page.contains("Portolan"), "{page}");
     Ok(())
 }
