@@ -8,19 +8,18 @@ use crate::rounds::Row;
 
 /// How to read the tables.
 pub(crate) const NOTES: &str = "
-us/query   median of the server's processor time for one response, and between which figures the
-           middle half of the rounds lies. This is the figure to compare: it does not count what
-           the client and others do.
-x PEER     how many times the responses that PEER has for the same processor time; median of the
-           ratios of each round
-qps        median of the responses a second
-client us  median of the client's own processor time for one response
-p50, p99   of 100 responses, 50 and 99 took no longer, in microseconds from when the query was due;
-           medians over the rounds
-lost %     queries without a response within 0.3 s
-MiB        resident memory at the end, summed over the processes of a server: pages that they share
-           count for each
-echo       sends back what it gets by recvmmsg and sendmmsg, 32 at a time: the kernel's part";
+us/query   The server's CPU time per response in microseconds: the median of all rounds, and their
+           quartiles. Compare this figure, because it excludes the client and other processes.
+x PEER     Responses per CPU time relative to PEER, as the median of each round's ratio. Above 1,
+           the server is cheaper than PEER.
+qps        The median number of responses per second.
+client us  The client's median CPU time per response, in microseconds.
+p50, p99   Latency percentiles in microseconds, measured from the time at which each query was due.
+           Each is the median of all rounds.
+lost %     The share of queries that got no response within 0.3 s.
+MiB        Resident memory at the end, summed over the server's processes. Shared pages count once
+           for each process.
+echo       A server that returns each packet unchanged, 32 at a time, to show the kernel's cost.";
 
 /// A page with all tables, in Markdown.
 pub(crate) fn page(
