@@ -17,6 +17,7 @@ mod presigned;
 mod problems;
 mod signing;
 mod together;
+mod zone_set;
 
 use std::any::Any;
 use std::sync::Arc;

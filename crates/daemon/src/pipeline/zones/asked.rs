@@ -2,18 +2,21 @@
 //! a serial that was ahead of the file or the clock.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use portolan_config::{ServerBlock, TransferClients};
 use portolan_proto::{Name, Rcode};
 use portolan_transfer::{Failure, Primary};
 
+use super::zone_set::ZoneSet;
+
 /// The clients that may transfer the zones of a block.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Secondaries {
     /// Those that `to` lists by address, each with the zones that it gets.
-    pub(super) servers: Vec<(Vec<Name>, SocketAddr)>,
+    pub(super) servers: Vec<(Arc<ZoneSet>, SocketAddr)>,
     /// The zones for which `to` has `*` or a network, whose secondaries cannot be queried.
-    pub(super) unlisted: Vec<Name>,
+    pub(super) unlisted: ZoneSet,
 }
 
 // === impl Secondaries ===
@@ -21,19 +24,22 @@ pub(super) struct Secondaries {
 impl Secondaries {
     /// Collects those of all `transfer` directives of a block.
     pub(super) fn of(block: &ServerBlock) -> Self {
-        let mut all = Self::default();
+        let (mut servers, mut unlisted) = (Vec::new(), Vec::new());
         for transfer in &block.transfer {
+            let zones = Arc::new(ZoneSet::from_iter(&transfer.zones));
+            let mut has_unlisted = false;
             for to in &transfer.to {
-                let zones = transfer.zones.clone();
                 match to.clients {
-                    TransferClients::Server(server) => all.servers.push((zones, server)),
-                    TransferClients::Any | TransferClients::Network(_) => {
-                        all.unlisted.extend(zones);
-                    }
+                    TransferClients::Server(server) => servers.push((Arc::clone(&zones), server)),
+                    TransferClients::Any | TransferClients::Network(_) => has_unlisted = true,
                 }
             }
+            if has_unlisted {
+                unlisted.extend(&transfer.zones);
+            }
         }
-        all
+        let unlisted = unlisted.into_iter().collect();
+        Self { servers, unlisted }
     }
 
     /// Returns whether the block transfers nothing.
@@ -43,13 +49,12 @@ impl Secondaries {
 
     /// Returns whether a zone may have secondaries.
     pub(super) fn any_for(&self, apex: &Name) -> bool {
-        let mut listed = self.servers.iter().flat_map(|(zones, _)| zones);
-        listed.any(|zone| apex.is_within(zone)) || self.any_unlisted_for(apex)
+        self.servers.iter().any(|(zones, _)| zones.covers(apex)) || self.any_unlisted_for(apex)
     }
 
     /// Returns whether a zone may have secondaries that cannot be queried.
     pub(super) fn any_unlisted_for(&self, apex: &Name) -> bool {
-        self.unlisted.iter().any(|zone| apex.is_within(zone))
+        self.unlisted.covers(apex)
     }
 }
 

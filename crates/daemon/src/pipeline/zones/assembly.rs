@@ -20,6 +20,7 @@ use super::metrics::{Families, ZoneGauges};
 use super::names::Names;
 use super::numbers::{Draft, Numbers, Origin};
 use super::signing::Signers;
+use super::zone_set::ZoneSet;
 use super::{Given, Numbering};
 
 /// The zones of a block.
@@ -123,9 +124,9 @@ impl Assembly {
     }
 
     /// Returns the zones `within` some others for which a secondary has not told its serial yet.
-    pub(super) fn unanswered(&self, within: &[Name], server: SocketAddr) -> Vec<Name> {
+    pub(super) fn unanswered(&self, within: &ZoneSet, server: SocketAddr) -> Vec<Name> {
         let apexes = self.now.iter().map(|(apex, _)| apex);
-        let apexes = apexes.filter(|apex| within.iter().any(|zone| apex.is_within(zone)));
+        let apexes = apexes.filter(|apex| within.covers(apex));
         let open = apexes.filter(|apex| !self.numbers.has_answered(server, apex));
         open.cloned().collect()
     }

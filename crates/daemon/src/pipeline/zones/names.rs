@@ -9,12 +9,16 @@ use portolan_server::LocalLayer;
 use portolan_table::{Snapshot, Table};
 use portolan_zone::Claims;
 
+use super::zone_set::ZoneSet;
+
 /// The names of a block's local stages, and how far zones have taken them over.
 pub(super) struct Names {
     /// Where they are.
     table: Arc<Table>,
     /// The stages in their order.
     layers: Vec<LocalLayer>,
+    /// The zones of all stages.
+    zones: ZoneSet,
     /// Zones that have the names of another one too: the zone and the other one.
     aliases: Vec<(Name, Name)>,
     /// The sources that have records of other types, and those records as they are taken over.
@@ -39,6 +43,7 @@ impl Names {
                 .map(|it| (Arc::clone(it), Arc::default()))
                 .collect(),
             table,
+            zones: layers.iter().flat_map(|layer| &layer.zones).collect(),
             layers,
             aliases,
             taken: None,
@@ -73,10 +78,8 @@ impl Names {
 
     /// Returns whether a stage can have names in a zone, whether or not it has any now.
     pub(super) fn overlap(&self, apex: &Name) -> bool {
-        let overlaps = |zone: &Name| apex.is_within(zone) || zone.is_within(apex);
         let is_reverse = apex.labels().last() == Some(&b"arpa"[..]);
-        let mut layers = self.layers.iter();
-        layers.any(|layer| layer.zones.iter().any(overlaps) || layer.is_hosts && is_reverse)
+        self.zones.overlaps(apex) || is_reverse && self.layers.iter().any(|layer| layer.is_hosts)
     }
 
     /// What each stage says about a name.

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use portolan_cluster::ZoneVersion;
-use portolan_proto::Name;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -17,6 +16,7 @@ use super::asked;
 use super::assembly::{Assembly, Updated};
 use super::clock::now;
 use super::signing::Signers;
+use super::zone_set::ZoneSet;
 use crate::builder::{BuilderHandle, Follower};
 
 /// The zones of a block at work.
@@ -35,7 +35,7 @@ struct Together {
 /// Serves zones, and each change of theirs until `stop`.
 pub(super) async fn serve(
     mut assembly: Assembly,
-    secondaries: Vec<(Vec<Name>, SocketAddr)>,
+    secondaries: Vec<(Arc<ZoneSet>, SocketAddr)>,
     builder: &BuilderHandle,
     tasks: &TaskTracker,
     stop: &CancellationToken,
@@ -107,7 +107,7 @@ impl Together {
     }
 
     /// Starts to query the secondaries for their serials.
-    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Vec<Name>, SocketAddr)>) {
+    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Arc<ZoneSet>, SocketAddr)>) {
         if secondaries.is_empty() {
             return;
         }
@@ -132,7 +132,7 @@ impl Together {
     /// later.
     async fn query_secondary(
         self: Arc<Self>,
-        within: Vec<Name>,
+        within: Arc<ZoneSet>,
         server: SocketAddr,
         first_round: TaskTrackerToken,
     ) {

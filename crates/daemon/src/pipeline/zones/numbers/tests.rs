@@ -24,7 +24,7 @@ impl Process {
         };
         let secondaries = Secondaries {
             servers: Vec::new(),
-            unlisted: vec![Name::root()],
+            unlisted: [&Name::root()].into_iter().collect(),
         };
         Self {
             numbers: AllNumbers::default().of(String::new(), secondaries, started),

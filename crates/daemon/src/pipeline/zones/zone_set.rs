@@ -1,0 +1,63 @@
+//! A set of zones whose lookups do not depend on its size.
+
+use std::collections::HashSet;
+use std::iter::successors;
+
+use portolan_proto::Name;
+
+/// A set of zones.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ZoneSet {
+    zones: HashSet<Name>,
+    /// The names above the zones.
+    ancestors: HashSet<Name>,
+}
+
+impl ZoneSet {
+    pub(super) fn is_empty(&self) -> bool {
+        self.zones.is_empty()
+    }
+
+    /// Returns whether a name is in one of the zones.
+    pub(super) fn covers(&self, name: &Name) -> bool {
+        successors(Some(name.clone()), Name::parent).any(|it| self.zones.contains(&it))
+    }
+
+    /// Returns whether the zone at `apex` is within one of the zones, or contains one.
+    pub(super) fn overlaps(&self, apex: &Name) -> bool {
+        self.ancestors.contains(apex) || self.covers(apex)
+    }
+}
+
+impl<'n> FromIterator<&'n Name> for ZoneSet {
+    fn from_iter<I: IntoIterator<Item = &'n Name>>(zones: I) -> Self {
+        let zones: HashSet<Name> = zones.into_iter().cloned().collect();
+        let above = |zone: &Name| successors(zone.parent(), Name::parent);
+        let ancestors = zones.iter().flat_map(above).collect();
+        Self { zones, ancestors }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_covers_its_subdomains_and_overlaps_its_ancestors() {
+        let set = ZoneSet::from_iter([&"lab.example.org".parse().unwrap()]);
+        for (name, covers, overlaps) in [
+            ("lab.example.org", true, true),
+            ("a.b.lab.example.org", true, true),
+            ("example.org", false, true),
+            (".", false, true),
+            ("other.example.org", false, false),
+        ] {
+            let name = name.parse().unwrap();
+            assert_eq!(
+                (set.covers(&name), set.overlaps(&name)),
+                (covers, overlaps),
+                "{name}"
+            );
+        }
+    }
+}
