@@ -241,7 +241,7 @@ fn count_records(server: &Server, most: usize) -> anyhow::Result<usize> {
     connection.send(&Query::new("example.org", RecordType::AXFR).encode()?)?;
     let mut count = 0;
     while count < most {
-        let message = connection.receive()?.context("it breaks off")?;
+        let message = connection.receive()?.context("the file is truncated")?;
         let answers = message.get(6..8).context("a header")?;
         ensure!(answers != [0, 0], "a message without records");
         count += usize::from(u16::from_be_bytes(answers.try_into()?));

@@ -374,14 +374,14 @@ fn a_check_tells_mistakes_and_doubts_of_zone_files() -> anyhow::Result<()> {
     let (is_valid, told) = check(&format!("{TOP}x A 192.0.2.1\ny.example. A 192.0.2.1\n"))?;
     ensure!(is_valid, "{told}");
     for line in [
-        "Warning: db:6: y.example. is not within lan.test.",
+        "Warning: db:6: y.example. is outside the zone lan.test.",
         "zones:3:2 - Warning: Zone file does not exist: later (looked for in /",
     ] {
         ensure!(told.contains(line), "{line}: {told}");
     }
     let (is_valid, told) = check(&format!("{TOP}x AA 192.0.2.1\n"))?;
     ensure!(
-        !is_valid && told.contains("db:5:3: expected a type of record"),
+        !is_valid && told.contains("db:5:3: expected a record type"),
         "{told}"
     );
     Ok(())

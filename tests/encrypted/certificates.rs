@@ -64,7 +64,7 @@ fn the_key_of_another_changes_nothing_and_an_expired_certificate_is_shown() -> a
     fs::write(home.path("key.pem"), &expired.key)?;
     has(
         &home.site.process.wait_for_line("keeping the last")?,
-        "does not belong to the key",
+        "does not match the key",
     )?;
     ask(&mut home.connect(NAME)?)?;
     let left = format!("portolan_tls_certificate_expiry_seconds{{name=\"{NAME}\"}}");
@@ -183,7 +183,8 @@ fn check_says_which_clients_will_refuse_a_certificate() -> anyhow::Result<()> {
             &[NAME],
             Validity::Current,
             "file cert.pem other.pem",
-            "would wait for a certificate: cert.pem: its certificate does not belong to the key in other.pem",
+            "would wait for a certificate: cert.pem: its certificate does not match the key in \
+             other.pem",
         ),
         (
             &[NAME],
@@ -201,7 +202,7 @@ fn check_says_which_clients_will_refuse_a_certificate() -> anyhow::Result<()> {
             &[NAME],
             Validity::Current,
             "",
-            "Android with a typed name refuses it",
+            "Android's Private DNS refuses it",
         ),
         (
             &[NAME],

@@ -202,7 +202,7 @@ fn addresses_that_mean_the_asking_host_are_served_at_home_only() -> anyhow::Resu
         ensure_told(
             cluster.node(owner),
             "portolan_cluster_refused_records_total",
-            "an address that no host has",
+            "an address that is not valid for a host",
         )?;
     }
     Ok(())

@@ -90,7 +90,7 @@ fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow:
     cluster.node_mut(0).start()?;
     await_line(
         cluster.node(0),
-        &["n2.example.org", "a seed has not been met"],
+        &["n2.example.org", "a seed has not been reached"],
     )?;
     cluster.node_mut(1).stop_engine();
     cluster.node_mut(1).start()?;
@@ -101,7 +101,7 @@ fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow:
     cluster.node(0).control().destroy("app");
     await_line(
         cluster.node(0),
-        &["n1.example.org", "node2 has not told all"],
+        &["n1.example.org", "node2 has not sent all"],
     )?;
     cluster.node_mut(1).resume_engine()?;
     mock.await_values(AT, "n1", "")?;

@@ -50,7 +50,7 @@ fn reload(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
 fn ensure_refused(cluster: &Cluster, number: usize) -> anyhow::Result<()> {
     let node = cluster.node(number);
     ensure!(!node.reload()?, "{}", node.output());
-    node.await_line(&["takes a restart"]).map(drop)
+    node.await_line(&["requires a restart"]).map(drop)
 }
 
 /// The TTL that a node gives with a name.

@@ -53,13 +53,13 @@ fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
         ("apex", "3:1", "write 'apex NAME'", 1),
         ("labels a=(", "3:8", "k in (a,b)", 1),
         ("namespaces ../x", "3:12", "lower-case letters", 1),
-        ("target 192.0.2.300", "3:8", "write an IP address", 1),
+        ("target 192.0.2.300", "3:8", "expected an IP address", 1),
         ("address_hold 25h", "3:14", "0s to 24h", 1),
         ("nodeAddressType x", "3:17", "InternalIP or", 1),
         ("service_types NodePrt", "3:15", "ClusterIP NodePort", 1),
         ("annotation_prefix example.org", "3:19", "and a slash", 1),
         ("publish_only", "2:1", "add 'publish'", 0),
-        ("", "2:1", "not in a cluster", 0),
+        ("", "2:1", "not running in a Kubernetes cluster", 0),
     ] {
         let corefile = format!("example.org {{\nk8s_gateway {{\n{line}\n}}\n}}");
         let ended = run(&["check", "Corefile"], &[("Corefile", &corefile)])?;
@@ -113,9 +113,9 @@ fn a_kubeconfig_that_cannot_be_used_ends_the_start() -> anyhow::Result<()> {
             "ServiceAccount",
         ),
         (kubeconfig(server, "username: x"), "ServiceAccount"),
-        (kubeconfig(server, "client-key-data: AAAA"), "write both"),
-        (kubeconfig("", ""), "no URL"),
-        (cluster("proxy-url: x"), "reaches directly"),
+        (kubeconfig(server, "client-key-data: AAAA"), "set both"),
+        (kubeconfig("", ""), "not a URL"),
+        (cluster("proxy-url: x"), "can reach directly"),
         (cluster("insecure-skip-tls-verify: true"), "tls-server-name"),
         (
             cluster("certificate-authority-data: DATA+OMITTED!"),

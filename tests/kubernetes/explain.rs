@@ -66,9 +66,9 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
         ("a", "no listener of Gateway prod/g takes it"),
         ("b", "Gateway prod/gone is not known"),
         ("c", "Gateway prod/g has not accepted it"),
-        ("x.d", "\"ingressClasses\" leaves it out"),
+        ("x.d", "\"ingressClasses\" excludes it"),
         ("nobody", "lists only \"resources Ingress Service"),
-        ("e", "another object comes first"),
+        ("e", "another object with this name takes precedence"),
         ("f", "is neither an address nor a name"),
     ] {
         server.tells(&format!("explain {name}.example.org"), &[why])?;
@@ -107,7 +107,7 @@ fn a_service_for_the_cluster_alone_is_told_as_that() -> anyhow::Result<()> {
     let (_api, server) = start("", &[service("cip", "").with("spec.type", "ClusterIP")])?;
     server.tells(
         "explain cip.prod.example.org",
-        &["Service prod/cip (test) has it", "no LoadBalancer"],
+        &["Service prod/cip (test) has it", "not a LoadBalancer"],
     )?;
     Ok(())
 }

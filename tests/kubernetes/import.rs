@@ -342,7 +342,7 @@ fn import(arguments: &str, input: &str) -> anyhow::Result<Ended> {
 /// Fails unless `check` has no complaint but that it runs outside a cluster.
 fn check(imported: &Ended) -> anyhow::Result<()> {
     let checked = with_variables("check -conf stdin", &imported.stdout)?;
-    let is_expected = |line: &str| line.contains("not in a cluster");
+    let is_expected = |line: &str| line.contains("not running in a Kubernetes cluster");
     ensure!(checked.stderr.lines().all(is_expected), "{checked:?}");
     checked.ensure_code(0)
 }

@@ -316,7 +316,7 @@ fn publish_only_changes_no_answer_and_deletes_nothing_before_all_lists() -> anyh
     has(&mock, "b", "")?;
     has(&mock, "a", "A 192.0.2.1")?;
     server.is("a", UPSTREAM)?;
-    server.tells("explain a.example.org", &["to publishers alone"])
+    server.tells("explain a.example.org", &["to publishers only"])
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn p5_a_port_that_closes_at_once_is_down() -> anyhow::Result<()> {
         "",
         &[
             (format!("tcp {good}"), ""),
-            (format!("tcp {good}; check tcp {bad}"), "closed at once"),
+            (format!("tcp {good}; check tcp {bad}"), "closed immediately"),
         ],
     )
 }
@@ -67,7 +67,10 @@ fn p6_status_body_and_certificate_of_nginx_decide() -> anyhow::Result<()> {
         &[
             (format!("http {plain} body \"is p0.example.org\""), ""),
             (format!("http {plain} host other.test body other.test"), ""),
-            (format!("http {plain} body healthy"), "lacks the text"),
+            (
+                format!("http {plain} body healthy"),
+                "does not contain the expected text",
+            ),
             (format!("http {plain}/moved"), ""),
             (format!("http {plain}/moved status 200"), "status 302"),
             (format!("http {plain}/broken"), "status 500"),
@@ -100,7 +103,7 @@ fn the_response_code_of_knot_decides() -> anyhow::Result<()> {
             (format!("dns {port} no-such.example.org"), "NXDOMAIN"),
             (
                 format!("dns {} example.org", silent.local_addr()?.port()),
-                "no answer in time",
+                "timed out",
             ),
         ],
     )

@@ -83,7 +83,7 @@ fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
     );
     let cut: String = new.key.chars().take(60).collect();
     for (key, cause) in [
-        (Some(&old.key), "does not belong to the key"),
+        (Some(&old.key), "does not match the key"),
         (Some(&cut), "key.pem"),
         (None, "Create the file"),
     ] {

@@ -180,7 +180,7 @@ fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result
     let problem = await_raised(
         &site,
         "admin_port_unavailable",
-        "Another program has the port",
+        "Another program is using the port",
     )?;
     ensure!(problem["subject"] == address, "{problem}");
     drop(holder);

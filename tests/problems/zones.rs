@@ -83,7 +83,11 @@ fn a_change_of_a_zone_file_that_is_not_loaded_is_a_problem() -> anyhow::Result<(
 fn an_ignored_record_is_a_notice() -> anyhow::Result<()> {
     let text = format!("{}nas.example.com. A 192.0.2.2\n", zone(1, 60));
     let site = serve(FILE, &[("db", &text)])?;
-    await_raised(&site, "bad_zone_records", "nas.example.com. is not within")?;
+    await_raised(
+        &site,
+        "bad_zone_records",
+        "nas.example.com. is outside the zone",
+    )?;
     write(&site, "db", &zone(1, 60))?;
     await_cleared(&site, "bad_zone_records")
 }
@@ -97,7 +101,7 @@ fn auto_reports_its_zone_files_and_no_others() -> anyhow::Result<()> {
     await_raised(
         &site,
         "file_missing",
-        "example.org.zone does not give a zone",
+        "example.org.zone does not match a zone",
     )?;
     fs::File::create(path("backup.tar"))?.set_len(1 << 30)?;
     write(&site, "zones/db.example.org", &zone)?;
@@ -326,7 +330,7 @@ fn a_secondary_that_refuses_notify_is_a_problem_until_it_takes_one() -> anyhow::
     };
     let address = secondary.local_addr()?.to_string();
     let site = serve(&transfer_to(&address), &[("db", &zone(1, 60))])?;
-    let title = format!("{address} does not take NOTIFY for example.org.");
+    let title = format!("{address} does not accept NOTIFY for example.org.");
     let shown = || Some(told(&site, "status").ok()?["title"] == *title);
     // A message may have been sent again, and only the answer to the last one counts.
     let answer_until = |rcode, is_shown| {

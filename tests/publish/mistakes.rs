@@ -44,7 +44,7 @@ fn a_mistake_in_key_clock_right_or_zone_is_named() -> anyhow::Result<()> {
         let before = peer.records()?;
         // PowerDNS refuses a key without a word.
         let refused = |own: &'static str| match kind {
-            Kind::PowerDns => "refuses what is signed with the key",
+            Kind::PowerDns => "rejected a request signed with the key",
             _ => own,
         };
         let check = |file: &str, zone: &str, prepare: &dyn Fn(Launch) -> Launch, wanted: &str| {
@@ -83,20 +83,20 @@ fn a_mistake_in_key_clock_right_or_zone_is_named() -> anyhow::Result<()> {
             &secret,
             own,
             &plainly,
-            refused("another secret for the key portolan."),
+            refused("a different secret for the key portolan."),
         )?;
         let reader = key("reader", "hmac-sha256", READER);
         check(
             &reader,
             own,
             &plainly,
-            "takes no updates of the zone example.org.",
+            "refused to update the zone example.org.",
         )?;
         check(
             &good,
             "zone example.net",
             &plainly,
-            "is not in charge of the zone example.net.",
+            "is not authoritative for the zone example.net.",
         )?;
         if let Some(library) = &clock {
             let late = |launch: Launch| {

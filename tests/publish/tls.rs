@@ -40,7 +40,7 @@ fn only_a_server_with_a_trusted_certificate_is_told() -> anyhow::Result<()> {
     let lines = "owner home\nzone example.org\nkey_file portolan.key\ntls ca.pem";
     let directives = format!("{gandi}publish rfc2136 127.0.0.1:{port} {{\n{lines}\n}}");
     for (trusted, wanted) in [
-        (&stranger, "TLS fails"),
+        (&stranger, "TLS connection failed"),
         (&authority, "preflight check passed"),
     ] {
         let engine = FakeEngine::apart()?;

@@ -317,7 +317,7 @@ fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Re
     let directives =
         mock.directive("cloudflare", "zone example.org example.net") + &mock.directive("gandi", "");
     let publisher = Publisher::with(&directives, [])?;
-    publisher.await_line(&["none is sent for 300s"])?;
+    publisher.await_line(&["requests are paused for 300s"])?;
     publisher.engine.control().run(app("app", "198.51.100.1"));
     mock.await_values("gandi", "app", "A 198.51.100.1")?;
     pause(Duration::from_secs(2));
@@ -344,10 +344,15 @@ fn a_mistake_in_right_zone_or_address_is_named_and_no_token_shown() -> anyhow::R
             "has no zone example.org",
         ),
         ("gandi", "zone example.net", "/", "has no zone example.net"),
-        ("gandi", "sharing_id other", "/", "has no right"),
-        ("cloudflare", "", "/v3/", "the address is not"),
-        ("gandi", "zone example.org", "/v3/", "the address is not"),
-        ("webhook", "", "/v3/", "the address is not"),
+        ("gandi", "sharing_id other", "/", "lacks permission"),
+        ("cloudflare", "", "/v3/", "the URL does not point to"),
+        (
+            "gandi",
+            "zone example.org",
+            "/v3/",
+            "the URL does not point to",
+        ),
+        ("webhook", "", "/v3/", "the URL does not point to"),
     ] {
         let directive = mock
             .directive(account, lines)
@@ -377,7 +382,7 @@ fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Resul
             Ok(told)
         })?;
         std::fs::write(&file, "token-that-may-read")?;
-        publisher.await_line(&["the token has no right", "DNS:Edit"])?;
+        publisher.await_line(&["the token lacks permission", "DNS:Edit"])?;
         std::fs::write(&file, TOKEN)?;
         mock.await_values(account, "app", "A 198.51.100.1")?;
         let all = told + &publisher.site.output() + &publisher.site.metrics()?;
@@ -522,7 +527,7 @@ fn a_provider_that_refuses_all_names_is_not_asked_for_each() -> anyhow::Result<(
     publisher.await_line(&["the comment is too long"])?;
     let requests = mock.control("cloudflare", "requests")?.lines().count();
     ensure!(requests <= 40, "{requests}");
-    publisher.await_line(&["one name after the other"])
+    publisher.await_line(&["several names in a row"])
 }
 
 #[test]
@@ -579,7 +584,7 @@ fn marks_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()
             &mock.directive(account, &format!("txt_suffix {suffix}")),
             [app],
         )?;
-        publisher.await_line(&["\"name\":\"example.org.", "no room for the mark"])?;
+        publisher.await_line(&["\"name\":\"example.org.", "too long or outside the zone"])?;
         ensure!(mock.values(account, place)?.contains(MARK));
         ensure!(mock.control(account, "zone")?.lines().count() == 4);
         publisher.engine.control().destroy("app");

@@ -26,13 +26,13 @@ pub enum LoadError {
     #[error("{}: the certificate is malformed: {}", .0.display(), .1)]
     Malformed(PathBuf, x509_cert::der::Error),
     /// A file is not Traefik's.
-    #[error("{}: not as Traefik writes its acme.json: {}", .0.display(), .1)]
+    #[error("{}: the file is not in the format of Traefik's acme.json: {}", .0.display(), .1)]
     NotTraefik(PathBuf, String),
     /// The proxy has obtained none so far.
-    #[error("{}: no certificate is there yet", .0.display())]
+    #[error("{}: the file contains no certificate yet", .0.display())]
     Empty(PathBuf),
     /// The system gives no randomness.
-    #[error("no certificate can be made: {0}")]
+    #[error("cannot generate a certificate: {0}")]
     Unmade(rcgen::Error),
 }
 
@@ -43,7 +43,8 @@ fn remedy(error: &io::Error) -> &'static str {
             ": let the server's user read it, or start the server as root with --user root"
         }
         io::ErrorKind::IsADirectory => {
-            ": name a file; a mount makes a directory where its source does not exist"
+            ": specify a file; Docker creates a directory when the source of a mount does not \
+             exist"
         }
         _ => "",
     }

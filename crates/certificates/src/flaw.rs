@@ -25,7 +25,7 @@ pub enum Flaw {
     #[error("is valid from {}: until then all clients that check certificates refuse it", format_rfc3339_seconds(*.0))]
     Early(SystemTime),
     /// Less than a tenth of its time is left.
-    #[error("expires at {}: see that it is renewed", format_rfc3339_seconds(*.0))]
+    #[error("expires at {}: renew it before then", format_rfc3339_seconds(*.0))]
     Expiring(SystemTime),
     /// It has a common name at most.
     #[error("has no subjectAltName: phones and browsers refuse it")]
@@ -34,13 +34,13 @@ pub enum Flaw {
     #[error("is issued for more than 825 days: iOS and macOS refuse it")]
     TooLong,
     /// Its key is of a kind that few clients know.
-    #[error("has an Ed25519 key: browsers refuse it; take P-256")]
+    #[error("has an Ed25519 key: browsers refuse it; use a P-256 key")]
     Ed25519,
     /// Its chain leads to no authority of the system.
     #[error(
-        "is not valid by the authorities of this system: Android with a typed name refuses it, \
-         other clients need its root installed; if it is from a public authority, name the file \
-         with the full chain"
+        "is not trusted by this system's certificate authorities: Android's Private DNS refuses \
+         it when a host name is set, and other clients need its root certificate installed; if a \
+         public authority issued it, use the file with the full chain"
     )]
     Untrusted,
 }

@@ -78,8 +78,8 @@ pub(crate) fn untrusted(name: &str) -> Problem {
              refuse it unless they know its issuer.",
         )
         .with_remedy(
-            "Name the file with the full chain, such as fullchain.pem. Nothing needs to be done \
-             if a private authority that your clients trust has signed it directly.",
+            "Use the file with the full chain, such as fullchain.pem. Nothing needs to be done if \
+             a private authority that your clients trust has signed it directly.",
         )
         .with_plugin("tls")
 }
@@ -105,7 +105,7 @@ fn remedy(origin: &Origin, error: &LoadError) -> &'static str {
         }
         LoadError::Empty(_) => WAIT,
         LoadError::NotTraefik(..) => {
-            "Name the acme.json that Traefik writes, or restore it if it is damaged."
+            "Specify the acme.json that Traefik writes, or restore it if it is damaged."
         }
         LoadError::Refused(_) | LoadError::Malformed(..) => {
             "Finish the renewal, or replace both files with a certificate and its own key in PEM \

@@ -141,7 +141,7 @@ impl Prober {
         let (result, is_news) = match outcome {
             Ok(()) => ("success", probe.note(None)),
             Err(Failure::Wrong(cause)) => ("failure", probe.note(Some(cause))),
-            Err(Failure::Silent) => ("timeout", probe.note(Some("no answer in time".to_owned()))),
+            Err(Failure::Silent) => ("timeout", probe.note(Some("timed out".to_owned()))),
             Err(Failure::Unsent) => ("unsent", false),
         };
         families.count(probe.check().kind(), result, took);

@@ -78,7 +78,9 @@ async fn hold(mut stream: TcpStream) -> Result<(), Failure> {
     let mut greeting = [0; 256];
     for _ in 0..MAX_BODY / greeting.len() {
         if stream.read(&mut greeting).await? == 0 {
-            return Err(Failure::Wrong("connection closed at once".to_owned()));
+            return Err(Failure::Wrong(
+                "the connection was closed immediately".to_owned(),
+            ));
         }
     }
     Ok(())
@@ -105,7 +107,9 @@ async fn http(server: SocketAddr, http: &Http) -> Result<(), Failure> {
         return Err(Failure::Wrong(format!("status {status}")));
     }
     if !String::from_utf8_lossy(&body).contains(&http.body) {
-        return Err(Failure::Wrong("the body lacks the text".to_owned()));
+        return Err(Failure::Wrong(
+            "the response body does not contain the expected text".to_owned(),
+        ));
     }
     Ok(())
 }

@@ -130,7 +130,7 @@ pub(crate) async fn follow(
         let address = SocketAddr::new(ip, current.address.port());
         return Some(Advertised {
             address,
-            reason: "the address that its interface has now".to_owned(),
+            reason: "the current address of its interface".to_owned(),
             interface: current.interface.clone(),
         });
     }
@@ -193,7 +193,7 @@ impl Facts {
         if let Some((ip, port)) = self.configured {
             if ip.is_unspecified() {
                 return Some(Err(AdvertiseError {
-                    reason: "the address to advertise cannot be the unspecified one",
+                    reason: "the advertised address cannot be 0.0.0.0 or ::",
                     may_pass: false,
                 }));
             }
@@ -206,7 +206,7 @@ impl Facts {
             }));
         }
         if !self.bind.ip().is_unspecified() {
-            let bound = self.advertise(self.bind.ip(), "the address that is bound".to_owned());
+            let bound = self.advertise(self.bind.ip(), "the bind address".to_owned());
             return Some(bound.map(|bound| Advertised {
                 interface: None,
                 ..bound
@@ -218,7 +218,10 @@ impl Facts {
             .iter()
             .filter(|ip| self.fits(**ip))
             .find(ours)?;
-        Some(self.advertise(*host_ip, "host_ip, which this machine has".to_owned()))
+        Some(self.advertise(
+            *host_ip,
+            "host_ip, which is an address of this host".to_owned(),
+        ))
     }
 
     /// The address.
@@ -233,7 +236,7 @@ impl Facts {
         }
         let usable = |ip: &&IpAddr| self.fits(**ip) && self.is_public(**ip);
         if let Some(ip) = self.default.iter().find(usable) {
-            return self.advertise(*ip, "what the default route sends from".to_owned());
+            return self.advertise(*ip, "the source address of the default route".to_owned());
         }
         let mut rest = self
             .interfaces
@@ -241,9 +244,13 @@ impl Facts {
             .map(|interface| &interface.address)
             .filter(usable);
         match (rest.next(), rest.next()) {
-            (Some(ip), None) => self.advertise(*ip, "the only address there is".to_owned()),
-            (Some(_), Some(_)) => none("there are several addresses that others may reach us by"),
-            (None, _) => none("there is no address that others could reach us by"),
+            (Some(ip), None) => {
+                self.advertise(*ip, "the only usable address of this host".to_owned())
+            }
+            (Some(_), Some(_)) => {
+                none("this host has several addresses that other members might reach")
+            }
+            (None, _) => none("this host has no address that other members can reach"),
         }
     }
 
@@ -259,17 +266,23 @@ impl Facts {
         if on_link {
             return Some((
                 source,
-                format!("what the seed {to} is reached from, without a router"),
+                format!("the source address for the seed {to}, which is on the same link"),
             ));
         }
         let published = self.host_ips.iter().find(|ip| self.fits(**ip));
         if let Some(host_ip) = published.filter(|_| self.container) {
             // The container's own address means nothing beyond its network.
-            let reason = format!("host_ip, as the seed {to} is beyond the container's network");
+            let reason =
+                format!("host_ip, because the seed {to} is outside the container's network");
             return Some((*host_ip, reason));
         }
         let bridge = interface.is_some_and(|interface| is_bridge(&interface.name));
-        (!bridge).then(|| (source, format!("what the seed {to} is reached from")))
+        (!bridge).then(|| {
+            (
+                source,
+                format!("the source address of the route to the seed {to}"),
+            )
+        })
     }
 
     /// Whether an address is of a family that is bound.

@@ -114,7 +114,7 @@ pub(crate) struct Refusals {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
     /// A key has the wrong length.
-    #[error("a cluster key has {0} octets; it has to have 16, 24 or 32")]
+    #[error("a cluster key is {0} bytes long, but must be 16, 24 or 32 bytes long")]
     Key(usize),
     /// The label cannot be one.
     #[error("cluster label: {0}")]
@@ -123,7 +123,7 @@ pub(crate) enum StartError {
     #[error("cluster cannot listen on {0}: {1}")]
     Listen(SocketAddr, String),
     /// Keys are configured, yet nothing would be encrypted.
-    #[error("cluster encryption did not come up")]
+    #[error("cannot initialize cluster encryption")]
     Plaintext,
 }
 
@@ -161,10 +161,10 @@ pub(crate) struct SendError(pub(crate) String);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum KeyError {
     /// A key has the wrong length.
-    #[error("a cluster key has {0} octets; it has to have 16, 24 or 32")]
+    #[error("a cluster key is {0} bytes long, but must be 16, 24 or 32 bytes long")]
     Length(usize),
     /// Plaintext to encryption or back.
-    #[error("to begin or end encryption takes a restart")]
+    #[error("turning encryption on or off requires a restart")]
     Restart,
 }
 
@@ -288,7 +288,7 @@ impl Gossip {
             Ok(Ok(Ok(_))) => Ok(()),
             Ok(Ok(Err(error))) => Err(options::join_error(&error)),
             Ok(Err(_)) => Err(JoinError::Unreached("stopped".to_owned())),
-            Err(_) => Err(JoinError::Unreached("no answer in time".to_owned())),
+            Err(_) => Err(JoinError::Unreached("timed out".to_owned())),
         }
     }
 
@@ -366,7 +366,7 @@ impl Gossip {
         match timeout(within, leaving).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::debug!(%error, "leave"),
-            Err(_) => tracing::debug!("leave: no time"),
+            Err(_) => tracing::debug!("timed out while leaving the cluster"),
         }
     }
 

@@ -140,9 +140,9 @@ impl Families {
             )?,
             name_clashes: counter(
                 "portolan_cluster_name_clashes_total",
-                "Pairs of members with one name that were met.",
+                "Detected pairs of members with the same name.",
             )?,
-            joined: counter("portolan_cluster_joined_total", "Members that came.")?,
+            joined: counter("portolan_cluster_joined_total", "Members that joined.")?,
             withdrawals: counter_by(
                 "portolan_cluster_withdrawals_total",
                 "Members whose records were withdrawn, by reason.",
@@ -151,11 +151,11 @@ impl Families {
             digests: counter("portolan_cluster_digests_total", "Digests sent.")?,
             pulls: counter(
                 "portolan_cluster_pulls_total",
-                "Times the whole set of a member was asked for.",
+                "Requests for the full record set of a member.",
             )?,
             gaps: counter(
                 "portolan_cluster_gaps_total",
-                "Deltas that came before one they build on.",
+                "Deltas that arrived before a delta that they depend on.",
             )?,
             bad_messages: counter(
                 "portolan_cluster_bad_messages_total",
@@ -169,12 +169,12 @@ impl Families {
                 registry,
                 IntGauge::new(
                     "portolan_cluster_unshared_records",
-                    "Records of this member beyond what one may have; others do not know them.",
+                    "Records of this member that exceed the limit and are not shared.",
                 )?,
             )?,
             refused: counter_by(
                 "portolan_cluster_refused_total",
-                "What the membership layer did not take, by what it was.",
+                "Input that the membership layer refused, by kind.",
                 "what",
             )?,
             send_errors: counter(
@@ -191,7 +191,8 @@ impl Families {
                 Histogram::with_opts(
                     HistogramOpts::new(
                         "portolan_cluster_convergence_seconds",
-                        "How long a member's records were known to be behind before they were not.",
+                        "Time that a member's records were known to be out of date before they \
+                         caught up.",
                     )
                     .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?),
                 )?,

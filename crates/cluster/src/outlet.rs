@@ -62,7 +62,11 @@ impl Outlet {
             Notice::Converged { lag, .. } => self.metrics.convergence.observe(lag.as_secs_f64()),
             Notice::BadMessage(problem) => {
                 self.metrics.bad_messages.inc();
-                tracing::debug!(plugin = "docker-cluster", problem, "unreadable message");
+                tracing::debug!(
+                    plugin = "docker-cluster",
+                    problem,
+                    "cannot decode a cluster message"
+                );
             }
             Notice::Refused { records, .. } => self.metrics.refused_records.inc_by(records as u64),
             Notice::TooMany {
@@ -72,7 +76,9 @@ impl Outlet {
                 ..
             } => self.tell_unshared(unshared, shared, limit),
             // The warning is logged with the problem, unless the member has a successor.
-            Notice::Failed(id) => tracing::debug!(plugin = "docker-cluster", %id, "found dead"),
+            Notice::Failed(id) => {
+                tracing::debug!(plugin = "docker-cluster", %id, "member declared dead")
+            }
             Notice::Gap => self.metrics.gaps.inc(),
             Notice::PullRefused => self.metrics.refused_pull(),
             Notice::Pull => self.metrics.pulls.inc(),

@@ -80,7 +80,7 @@ impl Seeds {
         for seed in seeds {
             let known = known.entry(seed.clone()).or_default();
             if late && known.busy {
-                known.failure = Some("no answer in time".to_owned());
+                known.failure = Some("timed out".to_owned());
             }
             addresses.extend(known.addresses.iter().copied());
         }

@@ -15,7 +15,7 @@ pub enum StartError {
     #[error("{0}")]
     Membership(String),
     /// The runtime did not start.
-    #[error("cannot start the thread of the cluster")]
+    #[error("cannot start the cluster thread")]
     Thread(#[source] std::io::Error),
     /// The task that starts it was ended.
     #[error("the start was interrupted")]

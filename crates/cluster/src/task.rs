@@ -322,7 +322,7 @@ impl ClusterTask {
                 .gossip
                 .set_keys(&keys)
                 .map_err(|error| error.to_string()),
-            None => Err("no key could be derived".to_owned()),
+            None => Err("cannot derive a key from the cluster secret".to_owned()),
         };
         let reporter = &self.health.reporter;
         match changed {

@@ -65,12 +65,12 @@ pub(crate) fn check_name(name: &Name) -> Result<(), &'static str> {
             return Err("a wildcard below the root");
         }
     } else if !is_plain(first) {
-        return Err("a name that no host has");
+        return Err("an invalid host name");
     }
     if labels.all(is_plain) {
         Ok(())
     } else {
-        Err("a name that no host has")
+        Err("an invalid host name")
     }
 }
 
@@ -96,7 +96,7 @@ fn check_address(address: IpAddr) -> Result<(), &'static str> {
         || address.is_multicast()
         || address == IpAddr::V4(Ipv4Addr::BROADCAST);
     if is_bad {
-        Err("an address that no host has")
+        Err("an address that is not valid for a host")
     } else {
         Ok(())
     }

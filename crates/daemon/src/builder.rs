@@ -311,10 +311,10 @@ impl Families {
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {
             names: IntGauge::new("portolan_table_names", "Names in the record table.")?,
-            rows: IntGauge::new("portolan_table_rows", "Rows that sources assert.")?,
+            rows: IntGauge::new("portolan_table_rows", "Rows that the sources provide.")?,
             hidden: IntGauge::new(
                 "portolan_table_hidden_rows",
-                "Rows that conflict with others or exceed the bound of an RRset.",
+                "Rows that conflict with others or exceed the size limit of an RRset.",
             )?,
             changes: IntCounter::new(
                 "portolan_table_changes_total",

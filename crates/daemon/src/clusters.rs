@@ -98,9 +98,9 @@ impl Running {
                     !before
                         .iter()
                         .any(|running| running.identity.bind.port() == port),
-                    "the member at port {port} has another node_name, \
+                    "the cluster member at port {port} is running with a different node_name, \
                      cluster_bind_addr, cluster_advertise_addr, cluster_label, cluster_networks \
-                     or discovery_port: that takes a restart"
+                     or discovery_port: changing these requires a restart"
                 );
                 let starting = Box::pin(cluster::Cluster::start(wanted, metrics.clone()));
                 Arc::new(starting.await?)

@@ -95,8 +95,8 @@ fn destination(endpoint: &DnstapEndpoint) -> anyhow::Result<Destination> {
         DnstapEndpoint::Unix(path) => Destination::Socket(Address::Unix(path)),
         DnstapEndpoint::Tcp(address) => Destination::Socket(Address::Tcp(server(address))),
         DnstapEndpoint::Tls(address) => {
-            let authorities =
-                system_authorities()?.context("no authority is known: set SSL_CERT_FILE")?;
+            let authorities = system_authorities()?
+                .context("no trusted CA certificates were found: set SSL_CERT_FILE")?;
             let tls = Arc::new(client_config(authorities, None)?);
             Destination::Socket(Address::Tls(server(address), tls))
         }

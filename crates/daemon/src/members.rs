@@ -31,8 +31,8 @@ fn document(members: &[Member]) -> String {
 
 /// What the operator is shown of it: the JSON itself, or a table.
 pub(crate) fn show(document: String, json: bool) -> anyhow::Result<String> {
-    let members: Vec<Member> =
-        serde_json::from_str(&document).context("the server has no list of members")?;
+    let members: Vec<Member> = serde_json::from_str(&document)
+        .context("the server did not return a valid list of members")?;
     if json {
         return Ok(document);
     }

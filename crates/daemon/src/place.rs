@@ -79,7 +79,8 @@ impl Askers {
         let remedy = remedy(
             error.source.kind(),
             &port.to_string(),
-            "in the keys of the Corefile, or with -dns.port 5354 for keys that name none",
+            "by changing the server block in the Corefile (for example .:5354), or with -dns.port \
+             5354 if the block has no port",
         );
         told(
             self.listeners.get(&error.addr),
@@ -96,7 +97,11 @@ impl Askers {
         let remedy = match &error {
             admin::BindError::Listen { addr, source } => {
                 let port = addr.rsplit(':').next().unwrap_or_default();
-                remedy(source.kind(), port, "as the argument of the directive")
+                remedy(
+                    source.kind(),
+                    port,
+                    "by changing the argument of the directive",
+                )
             }
             _ => String::new(),
         };
@@ -118,18 +123,17 @@ fn told(place: Option<&Place>, error: fmt::Arguments<'_>, remedy: &str) -> anyho
 fn remedy(kind: ErrorKind, port: &str, another: &str) -> String {
     match kind {
         ErrorKind::PermissionDenied => format!(
-            "\nPorts below 1024 are privileged. One of these helps:\n  \
-             - start as root;\n  \
-             - grant CAP_NET_BIND_SERVICE (in a container: cap_add NET_BIND_SERVICE; in a \
-             systemd unit: AmbientCapabilities=CAP_NET_BIND_SERVICE);\n  \
-             - take another port, {another}"
+            "\nPorts below 1024 are privileged. Do one of the following:\n  - start as root;\n  - \
+             grant CAP_NET_BIND_SERVICE (in a container: cap_add NET_BIND_SERVICE; in a systemd \
+             unit: AmbientCapabilities=CAP_NET_BIND_SERVICE);\n  - use another port {another}"
         ),
         ErrorKind::AddrInUse => format!(
-            "\nAnother program has the port (ss -lntup 'sport = :{port}' tells which): stop it, or \
-             take another port, {another}"
+            "\nAnother program is using the port (ss -lntup 'sport = :{port}' shows which). Stop \
+             it, or use another port {another}"
         ),
         ErrorKind::AddrNotAvailable => {
-            "\nThis host has no such address; those it has: ip -brief address".to_owned()
+            "\nThis host does not have that address. List its addresses with: ip -brief address"
+                .to_owned()
         }
         _ => String::new(),
     }

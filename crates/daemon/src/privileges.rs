@@ -89,7 +89,7 @@ impl Descent {
     /// Forbids the process to gain privileges by running a program. To be
     /// called before any thread is started.
     pub(crate) fn forbid_gain(&self) -> anyhow::Result<()> {
-        set_no_new_privs(true).context("cannot forbid new privileges")
+        set_no_new_privs(true).context("cannot set no_new_privs")
     }
 
     /// Becomes the ordinary user. To be called by the thread that opens ports,
@@ -117,13 +117,13 @@ impl Descent {
         set_keep_capabilities(true).context("cannot keep capabilities")?;
         setresgid(gid, gid, gid).with_context(|| format!("cannot become group {gid}"))?;
         setresuid(uid, uid, uid).with_context(|| format!("cannot become user {uid}"))?;
-        set_keep_capabilities(false).context("cannot let go of capabilities")?;
+        set_keep_capabilities(false).context("cannot drop capabilities")?;
         let sets = CapabilitySets {
             effective: kept,
             permitted: kept,
             inheritable: CapabilitySet::empty(),
         };
-        set_capabilities(None, sets).context("cannot let go of capabilities")?;
+        set_capabilities(None, sets).context("cannot drop capabilities")?;
         tracing::info!(%uid, %gid, ?groups, "no longer root");
         self.look_ahead(sockets, &absent);
         Ok(Outcome::Dropped)
@@ -150,7 +150,8 @@ impl Descent {
         groups.extend(sockets.iter().filter_map(|path| group_of(path)));
         groups.remove(&self.account.gid.as_raw());
         let list: Vec<Gid> = groups.iter().copied().map(Gid::from_raw).collect();
-        setgroups(&list).map_err(|error| anyhow!("cannot take groups {groups:?}: {error}"))?;
+        setgroups(&list)
+            .map_err(|error| anyhow!("cannot set the supplementary groups {groups:?}: {error}"))?;
         Ok(groups.into_iter().collect())
     }
 

@@ -231,7 +231,9 @@ impl Publishers {
             let families = Families::register(&self.0.registry);
             // Names of figures are ours: a test shows that they differ.
             families
-                .inspect_err(|error| tracing::error!(plugin = "publish", %error, "no figures"))
+                .inspect_err(
+                    |error| tracing::error!(plugin = "publish", %error, "cannot register metrics"),
+                )
                 .ok()
         });
         let caches = self.0.caches.clone();

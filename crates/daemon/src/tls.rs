@@ -75,7 +75,9 @@ pub(crate) fn client_auth(directive: &Tls) -> anyhow::Result<Option<ClientAuth>>
     }
     let authorities = match &directive.authorities {
         Some(file) => authorities(file)?,
-        None => system_authorities()?.context("no authority vouches for clients: name a file")?,
+        None => system_authorities()?.context(
+            "no trusted CA certificates were found to verify clients: specify a CA file",
+        )?,
     };
     Ok(Some(ClientAuth {
         authorities,

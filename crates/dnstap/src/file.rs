@@ -41,12 +41,14 @@ impl FrameFile {
             (&file).take(start.len() as u64).read_to_end(&mut found)?;
         }
         if !is_file || !start.starts_with(&found) {
-            return Err(io::Error::other("not a file of dnstap: name another one"));
+            return Err(io::Error::other(
+                "the file is not a dnstap file: choose another path",
+            ));
         }
         // Two writers would cut off each other's frames. Not every file system has locks.
         if let Err(fs::TryLockError::WouldBlock) = file.try_lock() {
             return Err(io::Error::other(
-                "another dnstap writes to it: name another file",
+                "another dnstap output is writing to the file: choose another path",
             ));
         }
         Ok(Self {

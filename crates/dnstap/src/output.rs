@@ -110,7 +110,7 @@ impl Outputs {
     ) -> prometheus::Result<Self> {
         let dropped = IntCounter::new(
             "portolan_dnstap_dropped_total",
-            "Queries that a destination of dnstap was not told of.",
+            "Queries that were not written to a dnstap destination.",
         )?;
         registry.register(Box::new(dropped.clone()))?;
         Ok(Self {

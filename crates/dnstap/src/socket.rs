@@ -46,7 +46,7 @@ impl Collector {
 
     /// Reads a control frame of one type.
     async fn expect(&mut self, control: Control) -> io::Result<()> {
-        let wrong = || io::Error::other("the other side does not speak Frame Streams");
+        let wrong = || io::Error::other("the collector does not use the Frame Streams protocol");
         let (escape, length) = (self.0.read_u32().await?, self.0.read_u32().await?);
         if escape != 0 || length > MAX_CONTROL {
             return Err(wrong());

@@ -15,10 +15,10 @@ pub(crate) enum Error {
     #[error(transparent)]
     Http(#[from] HttpError),
     /// There was no answer in time.
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     Timeout,
     /// The engine ended the event stream.
-    #[error("end of the event stream")]
+    #[error("the event stream ended")]
     EndOfEvents,
     /// The engine, or a proxy in front of it, says no.
     #[error("HTTP status {status}: {message}")]

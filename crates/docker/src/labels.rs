@@ -182,7 +182,11 @@ impl Names<'_> {
             problems.add(key, &bad.text, &bad.error);
         }
         if rule.has_pattern {
-            problems.add(key, text, "the names of a pattern cannot be listed");
+            problems.add(
+                key,
+                text,
+                "a pattern cannot be expanded into a list of names",
+            );
         }
         for name in rule.names {
             self.add(name);
@@ -194,7 +198,7 @@ impl Names<'_> {
     fn read_sites(&mut self, facts: Facts<'_>, prefix: &str) {
         for label in caddy::hosts(facts, prefix) {
             for word in &label.unknown {
-                let reason = "only Caddy knows what stands here";
+                let reason = "only Caddy can resolve this placeholder";
                 self.request.problems.add(label.key, word, reason);
             }
             for host in &label.hosts {
@@ -211,14 +215,15 @@ impl Names<'_> {
     fn read_variables(&mut self, variables: &Variables) {
         let key = variables.key();
         let Ok(hosts) = variables.hosts() else {
-            let reason = "no map of hosts, and without it nginx-proxy has no route";
+            let reason =
+                "the value is not a valid map of hosts, so nginx-proxy has no route either";
             let problems = &mut self.request.problems;
             return problems.add_many(key, 1, reason);
         };
         let hosts = hosts.iter().map(|host| unquoted(host));
         for host in hosts.filter(|host| !host.is_empty()) {
             if host.starts_with('~') || host.ends_with(".*") {
-                let reason = "the names of a pattern cannot be listed";
+                let reason = "a pattern cannot be expanded into a list of names";
                 self.request.problems.add(key, host, reason);
                 continue;
             }
@@ -238,7 +243,7 @@ impl Names<'_> {
         for pattern in &derived.patterns {
             let names = pattern::names(pattern, &facts, &derived.node, self.max_names);
             let Ok(names) = names else {
-                let reason = "a value is longer than the 63 octets of a label";
+                let reason = "a value exceeds the limit of 63 bytes for a DNS label";
                 self.request.problems.add_many(PATTERNS, 1, reason);
                 continue;
             };
@@ -270,7 +275,8 @@ impl Names<'_> {
         let excess = std::mem::take(&mut self.excess);
         if excess > 0 {
             let max_names = self.max_names;
-            let reason = format!("{excess} names more than the {max_names} a container may have");
+            let reason =
+                format!("the container exceeds its limit of {max_names} names by {excess}");
             self.request.problems.add_many(key, excess, reason);
         }
     }
@@ -318,7 +324,7 @@ fn is_open(labels: &Labels, only: &[Selector], problems: &mut Problems) -> bool 
         if unquoted(text).eq_ignore_ascii_case("off") {
             return false;
         }
-        problems.add(NAMES_LABEL, text, "the only word is off");
+        problems.add(NAMES_LABEL, text, "the only valid value is off");
     }
     let label = |key: &str| labels.get(key).map(String::as_str);
     only.is_empty() || only.iter().any(|selector| selector.matches(label))

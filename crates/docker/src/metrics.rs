@@ -76,7 +76,7 @@ impl Families {
             )?,
             last_sync: Gauge::new(
                 "portolan_docker_last_sync_timestamp_seconds",
-                "When a container list was last taken over, as a Unix time.",
+                "Unix time at which a container list was last applied.",
             )?,
             mislabeled: IntGauge::new(
                 "portolan_docker_mislabeled_containers",
@@ -84,7 +84,7 @@ impl Families {
             )?,
             names: IntGauge::new(
                 "portolan_docker_names",
-                "Names that containers assert, counted once a container.",
+                "Names that containers provide, counted once per container.",
             )?,
         };
         registry.register(Box::new(families.connected.clone()))?;

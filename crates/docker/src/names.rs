@@ -21,7 +21,7 @@ impl Names {
         let mut octets = Vec::with_capacity(names.iter().map(length).sum());
         for name in names {
             let wire = name.as_wire();
-            octets.push(u8::try_from(wire.len()).expect("a name has 255 octets at most"));
+            octets.push(u8::try_from(wire.len()).expect("a name is limited to 255 bytes"));
             octets.extend_from_slice(wire);
         }
         Self(octets.into())

@@ -22,11 +22,11 @@ pub(crate) struct Reach<'a> {
 /// Why an address is not probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("link-local, multicast and unspecified addresses never are")]
+    #[error("link-local, multicast and unspecified addresses are never checked")]
     Forbidden,
-    #[error("it is not of the engine's host; 'label_checks any' allows that")]
+    #[error("it is not an address of the engine's host; 'label_checks any' allows other addresses")]
     OtherHost,
-    #[error("too many addresses are checked")]
+    #[error("the limit on checked addresses has been reached")]
     TooMany,
 }
 

@@ -190,7 +190,7 @@ impl Watcher {
             let id = ticket.id.get(..12).unwrap_or(&ticket.id);
             tracing::debug!(
                 plugin = "docker-cluster", endpoint = %self.config.endpoint, id, %error,
-                "cannot inspect container, trying on"
+                "cannot inspect container, retrying"
             );
         }
         let actions = self.inventory.handle_inspect(&ticket, outcome, now());

@@ -366,8 +366,8 @@ pub(crate) const NULL_DEVICE: &str = "/dev/null";
 
 /// Why a directory is refused. Whoever gets to see it has most likely not made
 /// the directory.
-const NOT_A_FILE: &str = "a directory, where a file is expected: Docker makes one \
-     for a file that it is to mount and that is not there";
+const NOT_A_FILE: &str = "the path is a directory, not a file: Docker creates a \
+                          directory when the file to mount does not exist";
 
 #[cfg(test)]
 impl Selection {
@@ -463,7 +463,7 @@ mod tests {
         let Listing::Unreadable(error) = list(dir.path().to_str().unwrap(), &selection) else {
             panic!("it is a directory");
         };
-        assert!(error.to_string().starts_with("a directory, where a file"));
+        assert!(error.to_string().starts_with("the path is a directory"));
     }
 
     #[test]

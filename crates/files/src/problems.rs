@@ -132,7 +132,8 @@ pub(crate) fn remedy(target: &Target, fault: &PathFault) -> String {
              above it."
         ),
         Fault::Unreadable(ErrorKind::IsADirectory, _) => {
-            "Name a file instead of the directory. In a container, check the source of the mount."
+            "Specify a file instead of the directory. In a container, check the source of the \
+             mount."
                 .to_owned()
         }
         Fault::Unreadable(ErrorKind::InvalidInput, _) => {
@@ -289,7 +290,7 @@ fn of_path(target: &Target, fault: &PathFault, has_unread_siblings: bool) -> Opt
 /// Names all paths of a directive by the first one.
 fn subject(target: &Target) -> String {
     match &target.paths[..] {
-        [] => format!("the lines of {}", target.plugin),
+        [] => format!("the inline entries of {}", target.plugin),
         [only] => only.clone(),
         [first, ..] => format!("{first} and other files"),
     }

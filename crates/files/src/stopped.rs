@@ -6,9 +6,9 @@ use tokio::task;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Stopped {
     /// Nobody takes the rows any more.
-    #[error("the record table is gone")]
+    #[error("the record table has shut down")]
     NoTable,
     /// The blocking pool did not finish a piece of work.
-    #[error("work on the files was broken off")]
+    #[error("reading the files was interrupted")]
     BrokenOff(#[source] task::JoinError),
 }

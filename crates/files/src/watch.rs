@@ -44,7 +44,7 @@ pub(crate) enum WatchError {
     Unavailable(#[source] io::Error),
     /// Some places are not covered.
     #[error(
-        "no change notification for {failed} of {all} places: {cause}{}",
+        "no change notification for {failed} of {all} paths: {cause}{}",
         remedy(cause)
     )]
     Partial {
@@ -57,7 +57,7 @@ pub(crate) enum WatchError {
         cause: io::Error,
     },
     /// The thread that does it was ended.
-    #[error("no change notification: the attempt was ended")]
+    #[error("no change notification: the setup was interrupted")]
     Ended,
 }
 

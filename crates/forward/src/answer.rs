@@ -67,7 +67,7 @@ impl Failure {
 
     /// The question is in a forwarding loop.
     pub(crate) fn looped() -> Self {
-        Self::network("forwarding loop: upstreams ask this server what they are asked".into())
+        Self::network("forwarding loop: the upstreams send queries back to this server".into())
     }
 
     /// Whether the fault is that of upstreams.

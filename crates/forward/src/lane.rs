@@ -128,7 +128,7 @@ impl<T: Asks> Lane<T> {
         if epoll.is_none() {
             tracing::warn!(
                 plugin = "forward",
-                "no epoll: every query takes the long way"
+                "cannot create an epoll instance, forwarding without the fast path"
             );
         }
         Self {

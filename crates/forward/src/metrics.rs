@@ -178,7 +178,7 @@ impl Families {
             loops: counters(
                 registry,
                 "portolan_forward_loops_total",
-                "Questions that an upstream asked this server in turn.",
+                "Queries that an upstream sent back to this server.",
                 &["to"],
             )?,
             old: OldFamilies::register(registry)?,

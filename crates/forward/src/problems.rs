@@ -88,7 +88,7 @@ impl Outage {
         Self {
             upstream: file.to_string(),
             via: "udp",
-            symptom: error.map_or("names no server", |_| "cannot be read"),
+            symptom: error.map_or("lists no name server", |_| "cannot be read"),
             cause: error.map_or_else(
                 || "no usable nameserver line".to_owned(),
                 io::Error::to_string,

@@ -161,7 +161,7 @@ impl Upstream {
                 self.answered();
             }
             Err(error) if error.is_local() => {
-                tracing::debug!(plugin = "forward", %error, "no socket for a query");
+                tracing::debug!(plugin = "forward", %error, "cannot open a socket for a query");
                 self.evidence
                     .with(|it| it.lacked_socket(&error.cause, Instant::now()));
                 self.settings.trouble.notify_one();

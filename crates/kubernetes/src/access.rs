@@ -83,8 +83,10 @@ fn context(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Context, Acc
         return kubeconfig::read(path, name).map_err(AccessError);
     }
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
-    let host = variable("KUBERNETES_SERVICE_HOST")
-        .ok_or("not in a cluster (no KUBERNETES_SERVICE_HOST): write 'kubeconfig PATH'")?;
+    let host = variable("KUBERNETES_SERVICE_HOST").ok_or(
+        "not running in a Kubernetes cluster (KUBERNETES_SERVICE_HOST is not set): add \
+             'kubeconfig PATH'",
+    )?;
     let port = variable("KUBERNETES_SERVICE_PORT")
         .and_then(|it| it.parse().ok())
         .unwrap_or(443);
@@ -103,7 +105,7 @@ fn context(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Context, Acc
 
 /// How the server of a context is asked.
 fn endpoint(context: Context) -> Result<Endpoint, AccessError> {
-    let no_url = "'server' of the kubeconfig is no URL: write one like https://192.0.2.1:6443";
+    let no_url = "'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443";
     let (scheme, rest) = context
         .server
         .split_once("://")

@@ -120,7 +120,7 @@ impl Api {
                 .as_str()
                 .filter(|_| page.get("items").is_some());
             list.revision = revision
-                .ok_or(Failure::Protocol("the response is no list of objects"))?
+                .ok_or(Failure::Protocol("the response is not a list of objects"))?
                 .to_owned();
             match page["metadata"]["continue"].as_str() {
                 Some(next) if !next.is_empty() && !list.is_cut => {
@@ -129,7 +129,7 @@ impl Api {
                 _ => return Ok(list),
             }
         }
-        Err(Failure::Protocol("the list does not end"))
+        Err(Failure::Protocol("the list has too many pages"))
     }
 
     /// Sends a request, and once more if its credentials are refused: they may just have changed.

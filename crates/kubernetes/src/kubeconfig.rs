@@ -78,7 +78,7 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, St
     };
     let name = name
         .or_else(|| root.text("current-context"))
-        .ok_or("no 'current-context': write a context behind the path")?;
+        .ok_or("the kubeconfig has no 'current-context': add a context name after the path")?;
     let context = root.named("context", name)?;
     let cluster = root.named("cluster", context.text("cluster").unwrap_or_default())?;
     let user = match context.text("user") {
@@ -93,12 +93,12 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, St
         (
             cluster,
             "proxy-url",
-            "write a 'server' that this host reaches directly",
+            "set 'server' to an address that this host can reach directly",
         ),
         (
             cluster,
             "insecure-skip-tls-verify",
-            "write 'certificate-authority', and 'tls-server-name' if the name differs",
+            "set 'certificate-authority', and 'tls-server-name' if the name differs",
         ),
     ] {
         if section.get(key).node.is_some() && section.text(key) != Some("false") {
@@ -107,7 +107,7 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, St
     }
     let (certificate, key) = (user.pem("client-certificate")?, user.pem("client-key")?);
     if certificate.is_some() != key.is_some() {
-        return Err("write both 'client-certificate' and 'client-key'".to_owned());
+        return Err("set both 'client-certificate' and 'client-key'".to_owned());
     }
     Ok(Context {
         name: name.to_owned(),
@@ -154,7 +154,9 @@ impl<'d> Section<'d> {
                 other => others.extend(other),
             }
         }
-        Err(format!("no {what} {name:?}: write one of {others:?}"))
+        Err(format!(
+            "there is no {what} {name:?}: use one of {others:?}"
+        ))
     }
 
     /// What `KEY-data` has in base64, or else the file that `KEY` names.

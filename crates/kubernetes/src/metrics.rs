@@ -48,7 +48,7 @@ impl Families {
         Ok(Self {
             connected: gauge(
                 "portolan_kubernetes_connected",
-                "Whether the watch of a kind stands.",
+                "Whether the watch of a kind is established.",
                 &by_kind,
             )?,
             objects: gauge(
@@ -58,7 +58,7 @@ impl Families {
             )?,
             names: gauge(
                 "portolan_kubernetes_names",
-                "Names, counted once an object.",
+                "Names, counted once per object.",
                 &by_kind,
             )?,
             left_out: gauge(
@@ -68,7 +68,7 @@ impl Families {
             )?,
             last_sync: gauge(
                 "portolan_kubernetes_last_sync_timestamp_seconds",
-                "When a list or an event came last, as a Unix time.",
+                "Unix time of the last list or event.",
                 &["cluster"],
             )?,
             events: counter(
@@ -78,7 +78,7 @@ impl Families {
             )?,
             lists: counter(
                 "portolan_kubernetes_lists_total",
-                "Lists taken over.",
+                "Lists applied.",
                 "reason",
             )?,
             errors: counter(

@@ -112,7 +112,7 @@ impl Reading<'_> {
             let time = || Some(humantime::parse_duration(text).ok()?.as_secs());
             match text.parse().ok().or_else(time) {
                 Some(seconds) => self.set_ttl(seconds),
-                None => self.bad(Reason::BadTarget, text, "is no TTL such as 300 or 10m"),
+                None => self.bad(Reason::BadTarget, text, "is not a TTL such as 300 or 10m"),
             }
         }
     }

@@ -18,7 +18,7 @@ pub(crate) enum Failure {
     #[error(transparent)]
     Http(#[from] HttpError),
     /// Nothing has come for too long.
-    #[error("the API server is silent")]
+    #[error("the API server does not respond")]
     Timeout,
     /// What has come is not what the API sends.
     #[error("{0}")]
@@ -81,7 +81,7 @@ impl Failure {
                 "renew the token or the client certificate; neither is sent to http://"
             }
             Self::Credentials(_) => {
-                "the user that the server runs as has to be able to read the files"
+                "allow the user that the server runs as to read the credential files"
             }
             Self::Http(HttpError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 "check 'certificate-authority' and 'tls-server-name'"
@@ -90,7 +90,7 @@ impl Failure {
             | Self::Absent
             | Self::Protocol(_)
             | Self::Http(HttpError::LongBody(_) | HttpError::LongLine(_)) => {
-                "see whether 'kubectl get --watch' works with the same credentials"
+                "check whether 'kubectl get --watch' works with the same credentials"
             }
             Self::Http(_) | Self::Timeout => {
                 "check the address of the API server, and NetworkPolicies"

@@ -176,7 +176,7 @@ impl Watcher {
                 Ok(line) => match line? {
                     Some(line) => self.apply(&line, revision)?,
                     None if Instant::now() < proven => {
-                        return Err(Failure::Protocol("the watch has ended at once"));
+                        return Err(Failure::Protocol("the watch ended immediately"));
                     }
                     None => return Ok(()),
                 },
@@ -192,7 +192,9 @@ impl Watcher {
             json::read(line, self.kind, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
         let (action, json) = (event["type"].as_str().unwrap_or_default(), &event["object"]);
         if !["ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR"].contains(&action) {
-            return Err(Failure::Protocol("a line of the watch is no event"));
+            return Err(Failure::Protocol(
+                "the watch returned a line that is not an event",
+            ));
         }
         self.shared
             .add(&self.shared.families.events, self.kind, action);

@@ -10,10 +10,10 @@ pub enum HostNameError {
     #[error(transparent)]
     Name(#[from] NameError),
     /// It is the root.
-    #[error("the root is no host's name")]
+    #[error("the root is not a valid host name")]
     Root,
     /// It has a `*` that makes no wildcard.
-    #[error("a wildcard is a whole first label, as in *.example.org")]
+    #[error("a wildcard must be the whole first label, as in *.example.org")]
     Wildcard,
     /// It has a character that host names do not have.
     #[error("a character is not allowed in a host name")]

@@ -52,10 +52,10 @@ pub enum NameError {
     #[error("empty label")]
     EmptyLabel,
     /// A label is longer than [`MAX_LABEL`] octets.
-    #[error("label longer than 63 octets")]
+    #[error("label longer than 63 bytes")]
     LongLabel,
     /// The name is longer than [`MAX_NAME`] octets.
-    #[error("name longer than 255 octets")]
+    #[error("name longer than 255 bytes")]
     LongName,
     /// An octet that no host name holds: a control character, white space.
     #[error("character {0:?} is not allowed in a name")]
@@ -64,7 +64,7 @@ pub enum NameError {
     #[error("not a valid internationalized name")]
     BadIdn,
     /// The octets are no uncompressed name in wire form.
-    #[error("not a name in wire form")]
+    #[error("not a valid name in wire format")]
     BadWire,
 }
 

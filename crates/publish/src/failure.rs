@@ -28,7 +28,7 @@ pub enum Failure {
         error: io::Error,
     },
     /// It breaks off.
-    #[error("the server breaks off: {0}")]
+    #[error("the connection to the server was interrupted: {0}")]
     Io(#[from] io::Error),
     /// It takes too long.
     #[error("no answer within {1:?} from {0}")]
@@ -37,58 +37,58 @@ pub enum Failure {
     #[error("the server does not know the key {0} with this algorithm")]
     UnknownKey(String),
     /// It has another secret for the key.
-    #[error("the server has another secret for the key {0}")]
+    #[error("the server has a different secret for the key {0}")]
     OtherSecret(String),
     /// The clocks differ.
     #[error("the clock of the server is {}", apart(*.0))]
     Clock(Option<i64>),
     /// It refuses what is signed, and does not say why.
-    #[error("the server refuses what is signed with the key {0}: it answers {1}, unsigned")]
+    #[error("the server rejected a request signed with the key {0} (unsigned {1} response)")]
     KeyRefused(String, Rcode),
     /// Its answer is not signed as it should be.
-    #[error("the answer is not signed with our key, or was changed on its way")]
+    #[error("the response is not signed with the configured key, or was modified in transit")]
     Unsigned,
     /// It does not have the zone.
-    #[error("the server is not in charge of the zone {0}: it answers {1}")]
+    #[error("the server is not authoritative for the zone {0} ({1})")]
     NoZone(Name, Rcode),
     /// It does not hand the zone over.
-    #[error("the server does not hand over the zone {0}: it answers {1}")]
+    #[error("the server refused to transfer the zone {0} ({1})")]
     NoTransfer(Name, Rcode),
     /// It takes no updates of the zone from us.
-    #[error("the server takes no updates of the zone {0} from us: it answers {1}")]
+    #[error("the server refused to update the zone {0} ({1})")]
     NoUpdate(Name, Rcode),
     /// It fails.
     #[error("the server answers {0}")]
     Server(Rcode),
     /// What comes is no transfer of the zone, or not all of it.
-    #[error("the transfer is broken: {0}")]
+    #[error("the zone transfer is invalid: {0}")]
     Broken(#[from] Broken),
     /// What comes cannot be read.
     #[error("the answer cannot be read: {0}")]
     Malformed(&'static str),
     /// There is no TLS with it.
-    #[error("TLS fails: {0}")]
+    #[error("the TLS connection failed: {0}")]
     Tls(String),
     /// It does not know the token.
     #[error("the provider does not accept the token: it answers {0}")]
     Token(String),
     /// The token lacks a right.
-    #[error("the token has no right to do this: the provider answers {0}")]
+    #[error("the token lacks permission for this request: the provider answers {0}")]
     Forbidden(String),
     /// The token does not show a zone.
     #[error("the provider has no zone {0} for this token")]
     UnknownZone(String),
     /// It does not speak the provider's protocol.
-    #[error("the address is not that of the provider's API: it answers {0}")]
+    #[error("the URL does not point to the provider's API: it answers {0}")]
     NoApi(String),
     /// It wants no requests for a while.
-    #[error("the provider limits requests: none is sent for {0:.0?}")]
+    #[error("the provider's rate limit was reached: requests are paused for {0:.0?}")]
     Limited(Duration),
     /// It fails, in the words of HTTP.
     #[error("the provider answers {0}")]
     Status(String),
     /// It takes none of many names.
-    #[error("the provider refuses one name after the other: it answers {0}")]
+    #[error("the provider rejected several names in a row: it answers {0}")]
     Refusing(String),
     /// It lists its records, but fails at every write.
     #[error("the webhook lists its records, but fails to write any: it answers {0}")]
@@ -97,7 +97,10 @@ pub enum Failure {
     #[error("the list of records is incomplete, or changed while it was read")]
     Incomplete,
     /// What is ours cannot be found without knowing the names.
-    #[error("our records cannot be listed: the zone is not handed over, or has no marks")]
+    #[error(
+        "this publisher's records cannot be listed: the zone cannot be transferred, or has no \
+         ownership records"
+    )]
     Unlisted,
 }
 
@@ -107,36 +110,40 @@ impl Failure {
     /// What to do about it; nothing if waiting is all.
     pub fn hint(&self) -> &'static str {
         match self {
-            Self::Unknown { .. } => "write an address, or a name that this host can look up",
+            Self::Unknown { .. } => "use an IP address, or a name that this host can resolve",
             Self::Unreachable { .. } | Self::Late(..) => {
-                "check address and port, and that the server and what is between listen on TCP"
+                "check the address and port, and that the server and any firewall in between \
+                 accept TCP connections"
             }
             Self::UnknownKey(_) => {
-                "name of the key and algorithm have to be those of the server's configuration"
+                "use the same key name and algorithm as in the DNS server's configuration"
             }
             Self::OtherSecret(_) => "copy the secret of the key from the server's configuration",
-            Self::Clock(_) => "set the clocks of both hosts: 5 minutes are the most",
+            Self::Clock(_) => {
+                "synchronize the clocks of both hosts: they may differ by at most 5 minutes"
+            }
             Self::KeyRefused(..) => {
-                "check name, algorithm and secret of the key, and the clocks of both hosts"
+                "check the name, algorithm and secret of the key, and the clocks of both hosts"
             }
             Self::Unsigned => {
-                "give the server the key; without one at the server, leave out 'key' here"
+                "configure the key on the DNS server; if that server uses no key, remove 'key' \
+                 here"
             }
             Self::NoZone(..) => {
-                "check 'zone', and that this server is the primary of it; a forwarder zone has to \
-                 allow transfers"
+                "check 'zone', and that this server is its primary; a forwarder zone has to allow \
+                 transfers"
             }
             Self::NoTransfer(..) => {
-                "allow the key to transfer the zone (BIND: allow-transfer { key NAME; };), or \
-                 write 'no_axfr'"
+                "allow the key to transfer the zone (BIND: allow-transfer { key NAME; };), or add \
+                 'no_axfr'"
             }
             Self::NoUpdate(..) => {
                 "allow the key to update the zone (BIND: update-policy { grant NAME zonesub \
                  ANY; };)"
             }
             Self::Tls(_) => {
-                "check that the server speaks TLS at this port, the name in its \
-                 certificate, this host's clock, and the authority ('tls CA-FILE' or SSL_CERT_FILE)"
+                "check that the server offers TLS on this port, the name in its certificate, this \
+                 host's clock, and the authority ('tls CA-FILE' or SSL_CERT_FILE)"
             }
             Self::Token(_) => {
                 "check that the token is complete, has not expired, and is allowed from this address"
@@ -147,18 +154,21 @@ impl Failure {
                  an API key, for the domain's technical configuration, and 'sharing_id')"
             }
             Self::UnknownZone(_) => {
-                "check 'zone', and which zones the token is for; name a zone that is pending"
+                "check 'zone' and which zones the token covers; a pending zone must be listed in \
+                 'zone'"
             }
-            Self::NoApi(_) => "check the URL behind 'publish', with its port and path",
-            Self::Limited(_) => "raise 'interval', or see what else uses this account",
-            Self::Unlisted => "allow the transfer, and leave out 'no_axfr' and 'ownership none'",
-            Self::Refusing(_) => "check what all records share: 'comment', 'ttl', 'txt_prefix'",
+            Self::NoApi(_) => "check the URL after 'publish', with its port and path",
+            Self::Limited(_) => "raise 'interval', or check what else uses this account",
+            Self::Unlisted => "allow the transfer, and remove 'no_axfr' and 'ownership none'",
+            Self::Refusing(_) => {
+                "check the settings that apply to all records: 'comment', 'ttl' and 'txt_prefix'"
+            }
             Self::Unwritable(_) => {
-                "check the webhook's log and its right to write; if the server has no TXT \
-                 records, write 'ownership none'"
+                "check the webhook's log and its write permission; if the server does not support \
+                 TXT records, set 'ownership none'"
             }
             Self::Status(_) | Self::Incomplete => "",
-            Self::Server(_) => "the log of the server says more",
+            Self::Server(_) => "check the log of the DNS server or provider for details",
             Self::Io(_) | Self::Broken(_) | Self::Malformed(_) => "",
         }
     }

@@ -157,7 +157,7 @@ impl Past {
         let (state, why) = match &self.event {
             Event::Refused(answer, op, values) if (*op, *values) == (change.op(), sum(change)) => (
                 State::Refused,
-                format!("the server refuses its change ({answer}): it is tried once an hour"),
+                format!("the server refuses its change ({answer}), which is retried once an hour"),
             ),
             Event::Error(answer, op, values) if (*op, *values) == (change.op(), sum(change)) => (
                 State::Refused,
@@ -165,7 +165,7 @@ impl Past {
             ),
             Event::Deleted if is_deletion && self.count >= DELETIONS => (
                 State::Contested,
-                "it came back each time that it was deleted: somebody else has our owner"
+                "it reappeared after each deletion: another publisher uses the same owner"
                     .to_owned(),
             ),
             Event::Written(_)
@@ -173,7 +173,9 @@ impl Past {
             {
                 (
                     State::Unstable,
-                    "the server does not keep what it is told: it is tried once an hour".to_owned(),
+                    "the server accepts the change but does not keep it; the change is retried \
+                     once an hour"
+                        .to_owned(),
                 )
             }
             Event::Refused(..) | Event::Error(..) | Event::Deleted | Event::Written(_) => {

@@ -63,7 +63,7 @@ impl Families {
         };
         let seconds = HistogramOpts::new(
             "portolan_publish_cycle_seconds",
-            "Time to compare a zone with what is wanted, and to change it.",
+            "Time to reconcile a zone with the desired records.",
         );
         let former_seconds = HistogramOpts::new(
             "external_dns_docker_reconciliation_duration_seconds",
@@ -76,13 +76,13 @@ impl Families {
         Ok(Self {
             cycles: counter(
                 "portolan_publish_cycles_total",
-                "Comparisons of a zone with what is wanted.",
+                "Reconciliations of a zone with the desired records.",
                 &["publisher", "result"],
             )?,
             seconds: put(registry, HistogramVec::new(seconds, &["publisher"])?)?,
             records: gauge(
                 "portolan_publish_records",
-                "Names by what becomes of them.",
+                "Names by state.",
                 &["publisher", "state"],
             )?,
             changes: counter(
@@ -92,12 +92,12 @@ impl Families {
             )?,
             success: gauge(
                 "portolan_publish_last_success_timestamp_seconds",
-                "When all zones of a publisher were last as they should be.",
+                "When all zones of a publisher were last in sync.",
                 &["publisher"],
             )?,
             failures: gauge(
                 "portolan_publish_failures",
-                "Failures one after the other, of the zone that has most.",
+                "Consecutive failures of the zone that has the most.",
                 &["publisher"],
             )?,
             active: gauge(

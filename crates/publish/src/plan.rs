@@ -329,8 +329,8 @@ impl Plan {
             }
             if let Some(owner) = nodes.adoptable(name) {
                 let why = format!(
-                    "it belongs to the owner {owner}, and no source wants it. It stays as it is, \
-                     and is adopted when a source wants it"
+                    "it belongs to the owner {owner}, and no source provides it. It is left \
+                     unchanged, and is adopted when a source provides it"
                 );
                 let state = State::Foreign;
                 self.kept.insert(name.clone(), Kept { state, why });
@@ -378,7 +378,8 @@ impl Plan {
             return;
         }
         let why = format!(
-            "{count} of our {} RRsets would go at once: confirm that",
+            "{count} of this publisher's {} RRsets would be deleted at once, which needs a \
+             confirmation",
             self.owned
         );
         self.keep(|change| {

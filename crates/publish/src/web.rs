@@ -188,7 +188,7 @@ impl Provider for Web {
         let zones = self.settings.scope.select_zones(&zones);
         if zones.is_empty() {
             return Err(Failure::UnknownZone(
-                "that 'domain' and 'exclude' admit".to_owned(),
+                "allowed by 'domain' and 'exclude'".to_owned(),
             ));
         }
         self.memory.retain(|zone, _| zones.contains(zone));

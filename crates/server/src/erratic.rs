@@ -53,7 +53,7 @@ impl Stage for Erratic {
             Rtype::AAAA => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x53)
                 .octets()
                 .to_vec(),
-            _ => return Said::Failed("erratic has addresses alone".to_owned()),
+            _ => return Said::Failed("erratic answers only A and AAAA queries".to_owned()),
         };
         let is_truncated = self.truncate > 0 && number & self.truncate == 0;
         let truncated = if is_truncated { Flags::TRUNCATED } else { 0 };

@@ -195,7 +195,8 @@ impl Families {
             )?,
             malformed: IntCounter::new(
                 "portolan_queries_malformed_total",
-                "Messages that were no query: responses, too short, unreadable, of another opcode.",
+                "Messages that were not valid queries: responses, truncated or malformed \
+                 messages, other opcodes.",
             )?,
             pending_rejected: IntCounter::new(
                 "portolan_pending_rejected_total",
@@ -221,11 +222,11 @@ impl Families {
             listeners: ListenerFamilies::register(registry)?,
             cname_loops: IntCounter::new(
                 "portolan_cname_loops_total",
-                "Queries for local aliases whose chain does not end.",
+                "Queries for local aliases whose CNAME chain loops or is too long.",
             )?,
             send_errors: IntCounter::new(
                 "portolan_send_errors_total",
-                "Responses that the kernel did not take.",
+                "Responses that could not be sent.",
             )?,
             translated: IntCounterVec::new(
                 Opts::new(

@@ -310,7 +310,8 @@ pub(crate) fn finish(
 
 /// Why a changed question is not asked: records behind it may point into the one
 /// that the client has sent.
-const DOES_NOT_FIT: &str = "the records of the query do not fit another question";
+const DOES_NOT_FIT: &str =
+    "cannot change the question, because other records in the query may refer to it";
 
 #[cfg(test)]
 pub(crate) mod tests;

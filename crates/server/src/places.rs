@@ -245,8 +245,8 @@ impl Full {
     /// What logs say.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
-            Self::Everybody => "too many queries wait for upstreams",
-            Self::Client => "too many queries of one client wait for upstreams",
+            Self::Everybody => "too many queries are waiting for upstreams",
+            Self::Client => "too many queries from one client are waiting for upstreams",
         }
     }
 }

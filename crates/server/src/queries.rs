@@ -132,7 +132,7 @@ async fn let_others_finish(response: &[u8]) {
 const LARGE: usize = 4096;
 
 /// Why a query is not answered whose client has waited for as long as it may.
-const RAN_OUT: &str = "there was no answer within the time of 'cancel'";
+const RAN_OUT: &str = "the query exceeded the timeout set by 'cancel'";
 
 /// Refuses to let a query wait, or to let it wait longer.
 fn reject(shared: &Shared, pending: &Pending, full: Full, out: &mut Vec<u8>) {

@@ -127,7 +127,7 @@ fn crypto(settings: &ListenerSettings, address: IpAddr) -> io::Result<Arc<QuicSe
     let tls = settings
         .tls
         .as_ref()
-        .ok_or_else(|| io::Error::other("there is no QUIC without TLS"))?;
+        .ok_or_else(|| io::Error::other("QUIC requires TLS"))?;
     let crypto = tls.config(address, Scheme::Quic.protocols()).try_into();
     crypto.map(Arc::new).map_err(io::Error::other)
 }

@@ -192,7 +192,7 @@ impl Guard for Rewrite {
             return Verdict::Pass;
         }
         let Ok(qname) = Name::from_str(&name) else {
-            return Verdict::Fail(format!("a rule makes {name:?} of it, which is no name"));
+            return Verdict::Fail(format!("a rewrite rule produced the invalid name {name:?}"));
         };
         let (t, c) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
         Verdict::Ask(Rewritten {

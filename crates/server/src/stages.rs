@@ -326,7 +326,7 @@ impl<'a> Stages<'a> {
     ) -> Outcome {
         let Some(message) = reply.to_message(self.query.question) else {
             let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
-            return outcome.because("the records do not fit a message");
+            return outcome.because("the records do not fit in a DNS message");
         };
         let frame = self.frame.with_any_ede(ede.as_ref());
         let head = frame.head(reply.rcode, reply.flags.has(Flags::AUTHORITATIVE));
@@ -469,7 +469,8 @@ impl<'a> Stages<'a> {
             }
             (None, UnknownAction::ServFail) => {
                 let outcome = self.empty(out, layer.plugin, Rcode::SERVFAIL);
-                return outcome.because("no such name, and no next stage");
+                return outcome
+                    .because("the name is unknown, and there is no next directive to handle it");
             }
             (None, _) => return self.empty(out, layer.plugin, Rcode::REFUSED),
         };
@@ -586,4 +587,4 @@ fn upstream_transport(transport: Transport) -> UpstreamTransport {
 const NOTHING_NEXT: &str = "no next plugin found";
 
 /// What a client is told that may not use the upstreams.
-const NOT_FOR_YOU: &str = "this server resolves for its own networks only";
+const NOT_FOR_YOU: &str = "recursion is not allowed for this client";

@@ -117,7 +117,9 @@ impl TemplateStage {
                 .render(&data, &|_| None)
                 .map_err(|error| error.to_string())?;
             if let Some(gap) = rendered.gaps.first_in(&rendered.text) {
-                return Err(format!("the template uses what is not there: {gap:?}"));
+                return Err(format!(
+                    "the template uses a value that is not available: {gap:?}"
+                ));
             }
             let text = &rendered.text;
             let record = read_record(text, *section, request.query.qclass);

@@ -181,7 +181,7 @@ impl Stage for ZoneStage {
             }
             End::Outside { target } => (target, Way::Alias),
             End::Referral { target } => (target, Way::Referral),
-            End::Loop => return Said::Failed("the chain of aliases does not end".to_owned()),
+            End::Loop => return Said::Failed("the CNAME chain loops or is too long".to_owned()),
             End::Absent(absence) => {
                 return Said::Reply(reply, Some((absence.into(), String::new())));
             }

@@ -46,10 +46,12 @@ pub enum Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::CnameBesideOtherData => "a CNAME beside other data of the name",
-            Self::SeveralCnames => "another CNAME of the name comes first",
+            Self::CnameBesideOtherData => {
+                "a CNAME record cannot coexist with other records of the name"
+            }
+            Self::SeveralCnames => "another CNAME record of the name takes precedence",
             Self::Down => "its health check fails",
-            Self::NoAddress => "it stands for no address",
+            Self::NoAddress => "it currently has no address",
             Self::RrsetFull => "too many values",
             Self::Standby => "on standby, and another source has the name",
         })

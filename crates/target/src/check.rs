@@ -72,7 +72,7 @@ impl Check {
             let port = text.parse().ok().filter(|port| *port > 0);
             port.ok_or(CheckError {
                 word: 1,
-                remedy: "write a port from 1 to 65535 behind the kind of check",
+                remedy: "expected a port from 1 to 65535 after the check type",
             })
         };
         match (word(0), words.len()) {
@@ -81,9 +81,10 @@ impl Check {
             ("dns", ..=2) => Ok(Self::Dns(port(word(1))?, None)),
             ("dns", ..=4) => {
                 let qname = Name::from_ascii_or_idn(word(2))
-                    .map_err(|_| wrong(2, "write the name to ask for"))?;
+                    .map_err(|_| wrong(2, "expected a name to query"))?;
                 let qtype = words.get(3).map_or(Ok(Rtype::A), |text| text.parse());
-                let qtype = qtype.map_err(|_| wrong(3, "write a type, such as A or SOA"))?;
+                let qtype =
+                    qtype.map_err(|_| wrong(3, "expected a record type, such as A or SOA"))?;
                 Ok(Self::Dns(port(word(1))?, Some((qname, qtype))))
             }
             ("dns", _) => Err(wrong(4, "dns takes a port, a name and a type")),
@@ -93,7 +94,7 @@ impl Check {
                 if path.len() > MAX_TEXT || !path.bytes().all(is_plain) {
                     return Err(wrong(
                         1,
-                        "write a path of 1024 octets at most, percent-encoded",
+                        "expected a percent-encoded path of at most 1024 bytes",
                     ));
                 }
                 let mut http = Http {
@@ -108,7 +109,7 @@ impl Check {
                 http.read_options(words)?;
                 Ok(Self::Http(port, Box::new(http)))
             }
-            _ => Err(wrong(0, "the kinds of checks are tcp, http, https and dns")),
+            _ => Err(wrong(0, "the check types are tcp, http, https and dns")),
         }
     }
 
@@ -169,25 +170,25 @@ impl Http {
                 "insecure" if self.is_tls => self.is_insecure = true,
                 "status" => {
                     self.status = status(value()).ok_or_else(|| {
-                        bad("write a status such as 204, or a range such as 200-399")
+                        bad("expected a status such as 204, or a range such as 200-399")
                     })?;
                 }
                 "host" => {
                     self.host = host(
                         &Name::from_host(value())
-                            .map_err(|_| bad("write a host name behind host"))?,
+                            .map_err(|_| bad("expected a host name after 'host'"))?,
                     );
                 }
                 "body" => {
                     value().clone_into(&mut self.body);
                     if !(1..=MAX_TEXT).contains(&self.body.len()) {
-                        return Err(bad("write a text of 1 to 1024 octets behind body"));
+                        return Err(bad("expected a text of 1 to 1024 bytes after 'body'"));
                     }
                 }
                 _ if option.starts_with('/') => {
                     return Err(wrong(
                         index,
-                        "write the path right behind the port, as in 80/health",
+                        "the path must directly follow the port, as in 80/health",
                     ));
                 }
                 _ => {

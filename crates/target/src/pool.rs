@@ -197,7 +197,8 @@ impl FromStr for AddressSource {
         }
         let mut host = alias(text)
             .ok_or(
-                "write an IP address or a host name without a port, wan, wan4, wan6 or wan6+::53",
+                "expected an IP address or a host name without a port, wan, wan4, wan6 or \
+                 wan6+::53",
             )?
             .to_string();
         // A final dot makes the system's resolver skip its search list.

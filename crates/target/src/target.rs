@@ -66,7 +66,7 @@ impl FromStr for Target {
                 None => text.parse().map(Self::Fixed),
             },
         };
-        target.map_err(|_| "write an IP address without a port, wan, wan4, wan6 or wan6+::53")
+        target.map_err(|_| "expected an IP address without a port, wan, wan4, wan6 or wan6+::53")
     }
 }
 

@@ -5,16 +5,16 @@
 #[non_exhaustive]
 pub enum RuleError {
     /// It is longer than [`MAX_RULE`].
-    #[error("longer than {MAX_RULE} octets")]
+    #[error("longer than {MAX_RULE} bytes")]
     TooLong,
     /// More than [`MAX_DEPTH`] groups are in one another.
-    #[error("more than {MAX_DEPTH} parentheses within one another")]
+    #[error("parentheses are nested more than {MAX_DEPTH} levels deep")]
     TooDeep,
     /// A character that no rule has outside of quotes.
     #[error("unexpected character {0:?}")]
     Character(char),
     /// A text within single quotes.
-    #[error("single quotes do not enclose a name, backticks and double quotes do")]
+    #[error("names must be enclosed in backticks or double quotes, not single quotes")]
     SingleQuote,
     /// A text does not end.
     #[error("a quote is not closed")]
@@ -26,16 +26,16 @@ pub enum RuleError {
     #[error("a matcher has no parentheses")]
     NoArguments,
     /// Something else than texts and commas stands between parentheses.
-    #[error("a matcher takes texts within backticks or double quotes")]
+    #[error("the arguments of a matcher must be enclosed in backticks or double quotes")]
     BadArguments,
     /// A matcher of names has none.
-    #[error("a matcher of names has no name")]
+    #[error("a host matcher contains no name")]
     NoName,
     /// Two operands follow one another.
     #[error("'&&' or '||' is missing")]
     NoOperator,
     /// A parenthesis closes nothing.
-    #[error("a parenthesis closes nothing")]
+    #[error("a closing parenthesis has no opening one")]
     StrayClose,
     /// A parenthesis is not closed.
     #[error("a parenthesis is not closed")]

@@ -55,7 +55,7 @@ pub enum Failure {
     #[error("{0}")]
     Unverified(#[from] Unverified),
     /// It does not have the zone.
-    #[error("it answers {0}, without authority for the zone or without its SOA")]
+    #[error("it answers {0}, but is not authoritative for the zone or sent no SOA record")]
     NoZone(Rcode),
     /// What it sends is no transfer.
     #[error("{0}")]
@@ -210,7 +210,7 @@ async fn receive(stream: &mut TcpStream, question: &mut Question) -> Result<Mess
     stream.read_exact(&mut octets).await?;
     let message = question.answer(octets)?;
     if message.id() != question.id {
-        return Err(Broken::Malformed("another id").into());
+        return Err(Broken::Malformed("the message ID does not match the query").into());
     }
     Ok(message)
 }

@@ -60,7 +60,7 @@ impl RefreshError {
     pub(crate) fn serial_went_back(server: SocketAddr, serial: u32, copy: u32) -> Self {
         Self {
             cause: format!(
-                "the serial {serial} on {server} is lower than {copy}, that of the copy"
+                "the serial {serial} on {server} is lower than the serial {copy} of the local copy"
             ),
             remedy: format!(
                 "Raise the serial on the primary above {copy}. Otherwise, the zone is only \
@@ -189,7 +189,7 @@ pub(crate) fn notify_fails(apex: &Name, secondary: &Secondary, error: &NotifyErr
         }
     };
     let (server, zone) = (secondary.server, zone_subject(apex));
-    let title = format!("{} does not take NOTIFY for {zone}.", short(server));
+    let title = format!("{} does not accept NOTIFY for {zone}.", short(server));
     of_secondary(NOTIFY_FAILS, apex, server, title)
         .with_detail(format!(
             "It {error}. It only sees changes when it checks for them by itself."

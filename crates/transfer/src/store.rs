@@ -41,10 +41,13 @@ pub(crate) enum StoreError {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// It is none, or one of a later version.
-    #[error("not a copy of version {VERSION}: remove the file, or run the version that wrote it")]
+    #[error(
+        "the file is not a zone copy in format version {VERSION}: remove it, or run the release \
+         that wrote it"
+    )]
     Foreign,
     /// Records are missing.
-    #[error("it breaks off: remove the file")]
+    #[error("the file is truncated: remove it")]
     Incomplete,
     /// A record is wrong.
     #[error("{0}")]
@@ -148,7 +151,7 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<Stored, StoreError>
         octets,
     };
     let Loaded { zone, warnings, .. } = Zone::read(apex, source, &mut |_, _| {
-        Err("a copy is one file".to_owned())
+        Err("a stored copy cannot include other files".to_owned())
     })?;
     // An earlier release may have stored a record that is now left out with a warning.
     let has_all_lines = !warnings.is_empty() && record_lines as u64 == records;

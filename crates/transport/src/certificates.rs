@@ -62,28 +62,40 @@ enum Fault {
     #[error("{0}")]
     Unreadable(io::Error),
     /// It is a directory.
-    #[error("a directory, not a file: a mount makes one where its source does not exist")]
+    #[error(
+        "the path is a directory, not a file: Docker creates a directory when the source of a \
+         mount does not exist"
+    )]
     Directory,
     /// It is not in PEM form.
     #[error(transparent)]
     Malformed(#[from] pem::Error),
     /// It has no certificate.
-    #[error("no certificate in it: in PEM form, one begins with -----BEGIN CERTIFICATE-----")]
+    #[error(
+        "the file contains no certificate: a PEM certificate begins with -----BEGIN \
+         CERTIFICATE-----"
+    )]
     NoCertificate,
     /// It has no key.
-    #[error("no private key in it: one has to be in PEM form, without a passphrase")]
+    #[error(
+        "the file contains no private key: the key must be in PEM format, without a passphrase"
+    )]
     NoKey,
     /// An authority in it is refused.
     #[error("{0}")]
     Refused(rustls::Error),
     /// The key in it is of a kind that cannot sign here.
-    #[error("its key cannot be used: take P-256, P-384, or RSA of 2,048 to 4,096 bits")]
+    #[error("its key cannot be used: use P-256, P-384, or RSA of 2,048 to 4,096 bits")]
     UnfitKey,
     /// The certificate in it cannot be shown.
-    #[error("its certificate has to be of version 3, which a subjectAltName makes it ({0})")]
+    #[error("its certificate must be X.509 version 3: reissue it with a subjectAltName ({0})")]
     UnfitCertificate(rustls::Error),
     /// The certificate in it is that of another key.
-    #[error("its certificate does not belong to the key in {}; of a chain it is the first", .0.display())]
+    #[error(
+        "its certificate does not match the key in {}; in a chain, the key's certificate must \
+         come first",
+        .0.display()
+    )]
     OtherKey(PathBuf),
 }
 
@@ -271,8 +283,8 @@ mod tests {
         };
         expect("No such file");
         for (text, reason) in [
-            ("", "no certificate in it"),
-            ("nothing", "no certificate in it"),
+            ("", "contains no certificate"),
+            ("nothing", "contains no certificate"),
             ("-----BEGIN CERTIFICATE-----\nAAAA\n", "section end"),
             (
                 "-----BEGIN CERTIFICATE-----\n?\n-----END CERTIFICATE-----\n",
@@ -305,14 +317,22 @@ mod tests {
             (&*ours.certificate, &*ours.key, None),
             (&from_windows, &ours.key, None),
             (&ours.certificate, &other.key, Some("cert: its certificate")),
-            (&ours.certificate, "", Some("key: no private key in it")),
+            (
+                &ours.certificate,
+                "",
+                Some("key: the file contains no private key"),
+            ),
             (&ours.certificate, &locked, Some("without a passphrase")),
             (
                 &ours.certificate,
                 bad_key,
                 Some("key: its key cannot be used"),
             ),
-            (&ours.key, &ours.key, Some("cert: no certificate in it")),
+            (
+                &ours.key,
+                &ours.key,
+                Some("cert: the file contains no certificate"),
+            ),
         ] {
             fs::write(&certificate, certificate_text).unwrap();
             fs::write(&key, key_text).unwrap();

@@ -40,10 +40,10 @@ pub enum HttpError {
     #[error(transparent)]
     Request(#[from] hyper::http::Error),
     /// The body is too long.
-    #[error("the response has more than {0} octets")]
+    #[error("the response is larger than {0} bytes")]
     LongBody(usize),
     /// A line of the body is too long.
-    #[error("a line of the response has more than {0} octets")]
+    #[error("a line of the response is longer than {0} bytes")]
     LongLine(usize),
 }
 

@@ -35,7 +35,7 @@ pub enum Unverified {
     #[error("the response is not signed")]
     Unsigned,
     /// The signature is not that of this message and key.
-    #[error("the response is signed with another key, or was changed on its way")]
+    #[error("the response is signed with a different key, or was modified in transit")]
     Signature,
     /// The clocks differ.
     #[error("the clocks differ by more than 5 minutes")]
@@ -44,7 +44,7 @@ pub enum Unverified {
     #[error("the server does not know the key {0} with this algorithm")]
     UnknownKey(String),
     /// The server has another secret for the key.
-    #[error("the server has another secret for the key {0}")]
+    #[error("the server has a different secret for the key {0}")]
     OtherSecret(String),
 }
 

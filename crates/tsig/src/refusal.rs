@@ -80,10 +80,10 @@ impl Refusal {
     pub fn reason(&self) -> &'static str {
         match self.error {
             None => "malformed TSIG record",
-            Some(Error::Signature) => "BADSIG: signed with another secret",
+            Some(Error::Signature) => "BADSIG: signed with a different secret",
             Some(Error::Key) => "BADKEY: no key of this name and algorithm",
             Some(Error::Time) => "BADTIME: the clocks differ by more than 5 minutes",
-            Some(Error::Truncated) => "BADTRUNC: a part of a signature is not enough",
+            Some(Error::Truncated) => "BADTRUNC: truncated signatures are not accepted",
         }
     }
 

@@ -12,10 +12,10 @@ pub(crate) fn accept(
     host: &[HostAddress],
 ) -> Result<IpAddr, &'static str> {
     if seen.is_unspecified() || seen.is_multicast() {
-        return Err("not the address of one host");
+        return Err("not a unicast address");
     }
     if !(settings.allows_private || is_global(seen)) {
-        return Err("not globally reachable ('allow_private' takes it)");
+        return Err("not globally reachable ('allow_private' accepts it)");
     }
     match seen {
         IpAddr::V4(_) if !settings.allows_private && is_behind_carrier(host) => {

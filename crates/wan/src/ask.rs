@@ -30,7 +30,7 @@ pub(crate) async fn round(
         let address = seen.map_err(|error| error.to_string()).and_then(|seen| {
             let taken = match seen.is_ipv6() == is_v6 {
                 true => accept(seen, settings, host),
-                false => Err("of the other family"),
+                false => Err("wrong address family"),
             };
             taken.map_err(|why| format!("{seen} {REFUSED}: {why}"))
         });
@@ -56,7 +56,7 @@ pub(crate) async fn round(
         answers.push(seen.map(|seen| answer(format!("interface {name}"), seen)));
     }
     while let Some((index, server, seen)) = asked.next().await {
-        let seen = seen.unwrap_or_else(|_| Err(io::Error::other("no answer in time")));
+        let seen = seen.unwrap_or_else(|_| Err(io::Error::other("timed out")));
         answers[index] = seen.transpose().map(|seen| answer(shown(server), seen));
     }
     answers.into_iter().flatten().collect()
@@ -117,7 +117,9 @@ fn address_in(body: &[u8]) -> Option<IpAddr> {
 fn of_interface(name: &str, host: &[HostAddress], is_v6: bool) -> io::Result<Option<IpAddr>> {
     let own = host.iter().filter(|it| it.interface == name);
     if own.clone().next().is_none() {
-        return Err(io::Error::other("no such interface has an address"));
+        return Err(io::Error::other(
+            "the interface does not exist or has no address",
+        ));
     }
     let usable =
         own.filter(|it| it.is_stable)

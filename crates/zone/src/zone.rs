@@ -406,7 +406,7 @@ mod tests {
         let mistake = Zone::from_records(zone.apex(), records).unwrap_err();
         assert_eq!(
             mistake.to_string(),
-            "a.example.org.: these octets are no data of type A"
+            "a.example.org.: invalid RDATA for type A"
         );
         assert!(Zone::from_records(zone.apex(), []).is_err());
     }

@@ -51,7 +51,7 @@ fn what_cannot_be_signed_is_refused_with_its_place() -> anyhow::Result<()> {
     let hashed = format!("{ZONE}@ NSEC3PARAM 1 0 0 -\n");
     for (key, zone, text) in [
         (&weak, ZONE, ".key:5:1: an RSA key needs 2048"),
-        (&sha1, ZONE, ".key:5:1: algorithm 5 is none of"),
+        (&sha1, ZONE, ".key:5:1: algorithm 5 is not supported"),
         (
             &foreign,
             ZONE,

@@ -243,7 +243,7 @@ fn timing_signatures_outlast_the_copy_of_a_secondary_for_thirty_days() -> anyhow
     eventually(|| {
         has(
             &site.server.output(),
-            &["\"cannot sign\"", "the clock is earlier"],
+            &["\"cannot sign\"", "the system clock is earlier"],
         )
     })?;
     eventually(|| site.says("@ AXFR", &["Transfer failed"]))?;

@@ -125,7 +125,7 @@ fn answers_are_what_programs_of_others_read() -> anyhow::Result<()> {
             &[ORIGIN],
             403,
             TEXT,
-            "not from a page in a browser\n",
+            "this request is not allowed from a web page\n",
         ),
     ] {
         let answer = http::request(site.ports.health, method, path, fields)?;

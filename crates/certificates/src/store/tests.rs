@@ -51,7 +51,7 @@ fn a_certificate_with_another_key_holds_no_other_up() {
     assert_eq!(labels(&store), ["a.example", "renewed.b.example"]);
     let error = store.refresh().errors[0].to_string();
     assert!(
-        error.contains("(le, a): its certificate does not belong"),
+        error.contains("(le, a): its certificate does not match"),
         "{error}"
     );
 }

@@ -19,7 +19,7 @@ fn the_address_is_the_one_that_seeds_reach_us_by() {
     let table = [
         ("configured wins", Case { configured: Some(("198.51.100.1", None)), bind: "192.0.2.10:7946", ..host }, "198.51.100.1:7946"),
         ("with its port", Case { configured: Some(("198.51.100.1", Some(17_946))), ..host }, "198.51.100.1:17946"),
-        ("but not 0.0.0.0", Case { configured: Some(("0.0.0.0", None)), ..host }, "cannot be the unspecified"),
+        ("but not 0.0.0.0", Case { configured: Some(("0.0.0.0", None)), ..host }, "cannot be 0.0.0.0"),
         ("what is bound", Case { bind: "192.0.2.10:7000", host_ips: &["203.0.113.7"], ..host }, "192.0.2.10:7000"),
         ("host_ip of ours", Case { host_ips: &["198.51.100.9", "203.0.113.7"], ..host }, "203.0.113.7:7946"),
         ("host_ip of a bridge", Case { host_ips: &["172.17.0.1"], ..host }, "192.0.2.10:7946"),
@@ -89,7 +89,7 @@ fn what_was_found_out_is_followed_on_its_interface_and_the_rest_is_not() {
 #[test]
 fn the_error_says_what_to_set() {
     let error = CASE.facts().choose().unwrap_err().to_string();
-    let expected = "there is no address that others could reach us by: \
+    let expected = "this host has no address that other members can reach: \
                     set cluster_advertise_addr or CLUSTER_ADVERTISE_ADDR";
     assert_eq!(error, expected);
 }

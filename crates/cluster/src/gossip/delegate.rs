@@ -79,10 +79,10 @@ pub(super) const MAX_WAITING: usize = 2 * MAX_MESSAGE;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NoMember {
     /// Its id is none of ours.
-    #[error("not an id")]
+    #[error("invalid member ID")]
     Id,
     /// It cannot be reached there, or may not be.
-    #[error("not an address for a member")]
+    #[error("invalid member address")]
     Address,
     /// There are too many.
     #[error("too many members")]

@@ -233,10 +233,10 @@ impl Gate {
     pub(super) fn foreign(&self, ip: IpAddr, opening: Opening) {
         self.foreign.fetch_add(1, Ordering::Relaxed);
         let reason = match opening {
-            Opening::Ours => "its cluster secret is another",
-            Opening::Label => "it belongs to another cluster, or is no member",
-            Opening::Plaintext => "it has no cluster secret, and we have",
-            Opening::Encrypted => "it has a cluster secret, and we have none",
+            Opening::Ours => "it uses a different cluster secret",
+            Opening::Label => "it belongs to another cluster, or is not a cluster member",
+            Opening::Plaintext => "it has no cluster secret, but this server has one",
+            Opening::Encrypted => "it has a cluster secret, but this server has none",
         };
         self.note_mismatch(ip, opening);
         if self.is_news(ip) {

@@ -139,11 +139,11 @@ pub(super) fn join_error(error: &str) -> JoinError {
             "it belongs to another cluster: cluster_label or version differ",
         )
     } else if means(&["no installed keys"]) {
-        (Mismatch::Secret, "its cluster secret is another")
+        (Mismatch::Secret, "it uses a different cluster secret")
     } else if means(&["key not found", "not encrypted", "encrypt"]) {
         (
             Mismatch::Encryption,
-            "one of us has a cluster secret, the other has none",
+            "only one of the two servers has a cluster secret",
         )
     } else {
         return JoinError::Unreached(error.to_owned());

@@ -264,11 +264,11 @@ async fn garbage_harms_nobody() {
 async fn who_is_not_of_the_cluster_is_told_why() {
     let table: [(&str, &[u8], &str); 5] = [
         ("home", KEY, ""),
-        ("home", OTHER, "its cluster secret is another"),
+        ("home", OTHER, "it uses a different cluster secret"),
         (
             "home",
             b"",
-            "one of us has a cluster secret, the other has none",
+            "only one of the two servers has a cluster secret",
         ),
         ("away", KEY, "it belongs to another cluster"),
         ("away", b"", "it belongs to another cluster"),
@@ -340,7 +340,7 @@ async fn keys_turn_without_a_gap() {
     assert!(
         error
             .to_string()
-            .starts_with("its cluster secret is another"),
+            .starts_with("it uses a different cluster secret"),
         "{error}"
     );
     assert_eq!(a.gossip.set_keys(&[]), Err(KeyError::Restart));
@@ -400,7 +400,7 @@ async fn outside_the_networks_there_is_nobody() {
     assert!(c.gossip.join(a.gossip.address()).await.is_err());
     let error = a.gossip.join(c.gossip.address()).await.unwrap_err();
     assert!(
-        error.to_string().contains("none of the networks"),
+        error.to_string().contains("outside cluster_networks"),
         "{error}"
     );
     c.gossip

@@ -88,7 +88,7 @@ pub(super) enum Error {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The address is in none of the networks.
-    #[error("{0} is in none of the networks that members may be in")]
+    #[error("{0} is outside cluster_networks")]
     Network(IpAddr),
     /// In memberlist's words.
     #[error("{0}")]
@@ -217,7 +217,9 @@ impl MemberlistTransport for Transport {
         }
         let stream = timeout_at(deadline, socket.connect(*address))
             .await
-            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no connection in time"))??;
+            .map_err(|_| {
+                io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out")
+            })??;
         stream.set_nodelay(true)?;
         Ok(Guarded::new(stream, *address, Arc::clone(&self.gate), None))
     }
@@ -251,7 +253,7 @@ impl MemberlistTransport for Transport {
         {
             tracing::warn!(
                 plugin = "docker-cluster",
-                "sockets of the cluster are still at work"
+                "cluster sockets did not close in time"
             );
         }
         Ok(())

@@ -138,9 +138,9 @@ impl Ledger {
             self.members.insert(id.clone(), member);
             actions.notices.push(Notice::Joined(id.clone(), address));
         } else {
-            actions
-                .notices
-                .push(Notice::BadMessage("more members than a cluster may have"));
+            actions.notices.push(Notice::BadMessage(
+                "the cluster has reached its member limit",
+            ));
             return;
         }
         // A former life of ours has nothing to say any more.

@@ -52,7 +52,7 @@ impl Ledger {
     fn on_delta(&mut self, delta: Delta, octets: &[u8], now: Instant, actions: &mut Actions) {
         if octets.len() > MAX_GOSSIP {
             // What comes too early is held: no more than members send.
-            let problem = "a delta longer than any";
+            let problem = "a delta exceeds the size limit";
             actions.notices.push(Notice::BadMessage(problem));
             return;
         }
@@ -212,7 +212,7 @@ impl Ledger {
         } else {
             actions
                 .notices
-                .push(Notice::BadMessage("an epoch beyond the last one"));
+                .push(Notice::BadMessage("an epoch exceeds the maximum"));
         }
     }
 

@@ -187,12 +187,12 @@ impl Ledger {
         };
         let missing = said()
             .find_map(|it| it.missing.as_ref())
-            .map(|id| format!("the member {} is missing, for an hour at most", id.name()));
+            .map(|id| format!("the member {} is missing (for up to an hour)", id.name()));
         let unheard = live
             .clone()
             .find(|(id, _)| heard.get(id).is_none_or(|it| !it.is_complete));
         let unheard =
-            unheard.map(|(id, _)| format!("the member {} has not told all its names", id.name()));
+            unheard.map(|(id, _)| format!("the member {} has not sent all its names", id.name()));
         let served = self.members.iter().filter(|(_, it)| it.should_serve(now));
         Others {
             wanted: served

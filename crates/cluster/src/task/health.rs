@@ -164,7 +164,7 @@ impl ClusterTask {
         } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
             Isolation::SeedUnresolved(&lookup.seed)
         } else if let Some(address) = self.former_peer(seeds) {
-            Isolation::SeedUnreachable(address, "it is not a member at present".to_owned())
+            Isolation::SeedUnreachable(address, "it is not currently a member".to_owned())
         } else if self.heard.is_none() {
             Isolation::NoOtherSeed
         } else {

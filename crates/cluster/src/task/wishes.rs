@@ -88,9 +88,9 @@ impl ClusterTask {
         self.perform(actions).await;
         let seeds = self.settings.borrow().seeds.len();
         if self.start.began.elapsed() < MISSED && !self.joiner.has_met_seeds(seeds) {
-            others
-                .doubt
-                .get_or_insert_with(|| "a seed has not been met, for an hour at most".to_owned());
+            others.doubt.get_or_insert_with(|| {
+                "a seed has not been reached yet (for up to an hour)".to_owned()
+            });
         }
         self.shared
             .board

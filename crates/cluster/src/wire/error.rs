@@ -29,12 +29,12 @@ impl WireError {
     /// The error for people.
     pub(crate) fn text(self) -> &'static str {
         match self {
-            Self::Short => "message ends too soon",
-            Self::Trailing => "octets after the message",
+            Self::Short => "truncated message",
+            Self::Trailing => "trailing bytes after the message",
             Self::Protocol => "message of another protocol version",
             Self::Kind => "message of an unknown kind",
             Self::Number => "bad number in a message",
-            Self::TooMuch => "too much of something in a message",
+            Self::TooMuch => "a count or length in a message exceeds its limit",
             Self::Text => "bad text in a message",
             Self::Row => "bad record in a message",
             Self::Source => "bad source in a message",

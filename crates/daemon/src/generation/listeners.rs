@@ -46,7 +46,10 @@ impl Listeners {
             } else {
                 let directive = first(&blocks, |block| &block.tls).with_context(|| {
                     let label = addr.label();
-                    format!("no block on {label} has a certificate: write 'tls CERTIFICATE KEY' into one")
+                    format!(
+                        "no server block on {label} has a certificate: add 'tls CERTIFICATE KEY' \
+                         to one of them"
+                    )
                 })?;
                 let place = || Place::of("tls", directive).to_string();
                 settings.tls =
@@ -87,7 +90,11 @@ impl Listeners {
 
     /// Gives the routing of a listener its sockets and settings.
     pub(super) fn equip(&mut self, addr: ListenAddr, routing: Routing) -> anyhow::Result<Routing> {
-        let changed = || format!("{addr} has come while the configuration was read: try again");
+        let changed = || {
+            format!(
+                "the address {addr} appeared while the configuration was being loaded: try again"
+            )
+        };
         let (sockets, settings) = self.settings.remove(&addr).with_context(changed)?;
         Ok(routing.on(sockets).with_settings(settings))
     }

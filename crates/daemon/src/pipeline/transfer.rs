@@ -52,7 +52,7 @@ impl TransferParts {
             )?,
             notifies: counter(
                 "portolan_notifies_total",
-                "Versions of zones that one server has told another of.",
+                "NOTIFY notifications, by direction and result.",
                 &["direction", "result"],
             )?,
             journals: Mutex::default(),

@@ -29,7 +29,7 @@ pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> 
     }
     let mut options = unquoted(text).split_whitespace();
     let first = options.next().and_then(|it| it.split_once(':'));
-    let (kind, port) = first.ok_or("write a check such as tcp:5432 or http:8080/healthz")?;
+    let (kind, port) = first.ok_or("expected a check such as tcp:5432 or http:8080/healthz")?;
     let (mut words, mut timing, mut timeout) = (vec![kind, port], Timing::default(), None);
     let time = |text, least, most| {
         let range = Duration::from_millis(least)..=Duration::from_secs(most);
@@ -41,15 +41,17 @@ pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> 
         text.parse()
             .ok()
             .filter(|it| (1..=100).contains(it))
-            .ok_or("rise and fall are 1 to 100")
+            .ok_or("rise and fall must be between 1 and 100")
     };
     for option in options {
         match option.split_once('=') {
             Some(("interval", text)) => {
-                timing.interval = time(text, 1_000, 3_600).ok_or("an interval is 1s to 1h")?;
+                timing.interval =
+                    time(text, 1_000, 3_600).ok_or("the interval must be between 1s and 1h")?;
             }
             Some(("timeout", text)) => {
-                timeout = Some(time(text, 100, 10).ok_or("a timeout is 100ms to 10s")?);
+                timeout =
+                    Some(time(text, 100, 10).ok_or("the timeout must be between 100ms and 10s")?);
             }
             Some(("rise", text)) => timing.rise = count(text)?,
             Some(("fall", text)) => timing.fall = count(text)?,

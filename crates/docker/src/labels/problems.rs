@@ -53,7 +53,7 @@ pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut Problems) -> 
     problems.add_many(
         key,
         1,
-        format!("longer than {MAX_LABEL_TEXT} octets, the rest is ignored"),
+        format!("the label is longer than {MAX_LABEL_TEXT} bytes, so the rest is ignored"),
     );
     let head = text
         .get(..text.floor_char_boundary(MAX_LABEL_TEXT))

@@ -75,7 +75,7 @@ pub(super) fn read(
             "" => problems.add(
                 PUBLISH_LABEL,
                 text,
-                "write true, false or names of publishers",
+                "expected true, false or names of publishers",
             ),
             _ => {
                 published.has_others = true;
@@ -87,7 +87,7 @@ pub(super) fn read(
     if let Some(text) = labels.get(PROXIED_LABEL) {
         published.proxied = unquoted(text).to_ascii_lowercase().parse().ok();
         if published.proxied.is_none() {
-            problems.add(PROXIED_LABEL, text, "write true or false");
+            problems.add(PROXIED_LABEL, text, "expected true or false");
         }
     }
     let indexed = labels
@@ -110,7 +110,11 @@ pub(super) fn read(
             Some((key, text)) => match read_target(key, text, problems) {
                 Some(target @ (Target::Addresses(_) | Target::Alias(_))) => Some(target),
                 Some(Target::Public(_)) => {
-                    problems.add(key, text, "write it into the label portolan.target");
+                    problems.add(
+                        key,
+                        text,
+                        "this target is only valid in the label portolan.target",
+                    );
                     continue;
                 }
                 // What it would point to instead was hardly meant.
@@ -119,13 +123,17 @@ pub(super) fn read(
         };
         if !fits(rtype, target.as_ref()) {
             let rtype = rtype.map_or_else(String::new, |rtype| rtype.to_string());
-            problems.add(key, text, format!("its target is none of type {rtype}"));
+            problems.add(
+                key,
+                text,
+                format!("the target does not match the record type {rtype}"),
+            );
             continue;
         }
         let ttl = label("ttl").and_then(|(key, text)| {
             let ttl = seconds(unquoted(text));
             if ttl.is_none() {
-                problems.add(key, text, "a TTL is written as in 300 or 5m");
+                problems.add(key, text, "expected a TTL such as 300 or 5m");
             }
             ttl.filter(|ttl| *ttl > 0)
         });
@@ -143,7 +151,7 @@ pub(super) fn read(
         }
     }
     if excess > 0 {
-        let reason = format!("{excess} names more than the {max_names} a container may have");
+        let reason = format!("the container exceeds its limit of {max_names} names by {excess}");
         problems.add_many("external-dns.io/hostname", excess, reason);
     }
     let is_empty = published.records.is_empty() && !published.has_others;
@@ -281,7 +289,7 @@ mod tests {
             (
                 "e/hostname=a.example\ne/target=192.0.2.1\ne/record-type=AAAA",
                 0,
-                "none of type AAAA",
+                "the record type AAAA",
             ),
             ("e/hostname=a/b,c.example", 1, "not allowed"),
             (
@@ -289,13 +297,13 @@ mod tests {
                 0,
                 "neither an address",
             ),
-            ("e/hostname=a.example\ne/ttl=soon", 1, "a TTL is written"),
+            ("e/hostname=a.example\ne/ttl=soon", 1, "expected a TTL"),
             (
                 "e/hostname=a.example\ne/cloudflare-proxied=on",
                 1,
                 "true or false",
             ),
-            ("portolan.publish= ", 0, "write true, false"),
+            ("portolan.publish= ", 0, "expected true, false"),
         ] {
             let (found, problems) = published(labels);
             assert_eq!(

@@ -48,12 +48,15 @@ pub(super) fn read_target(key: &str, text: &str, problems: &mut Problems) -> Opt
     }
     let excess = words.count();
     if excess > 0 {
-        let reason = format!("{excess} more than the {MAX_TARGETS} a container may have");
+        let reason =
+            format!("the container exceeds its limit of {MAX_TARGETS} targets by {excess}");
         problems.add_many(key, excess, reason);
     }
     let reason = match (addresses.as_slice(), names.as_slice()) {
         ([], []) => return None,
-        (some, _) if some.iter().any(IpAddr::is_unspecified) => "no address to point to",
+        (some, _) if some.iter().any(IpAddr::is_unspecified) => {
+            "0.0.0.0 and :: are not valid targets"
+        }
         (_, []) => return Some(Target::Addresses(addresses)),
         _ if let Ok(mut targets) = names
             .iter()
@@ -80,8 +83,8 @@ pub(super) fn read_target(key: &str, text: &str, problems: &mut Problems) -> Opt
                 return None;
             }
         },
-        ([], _) => "more than one name",
-        _ => "addresses and names together",
+        ([], _) => "only one name is allowed as a target",
+        _ => "addresses and names cannot be mixed",
     };
     problems.add(key, text, reason);
     None
@@ -92,7 +95,7 @@ pub(super) fn read_target(key: &str, text: &str, problems: &mut Problems) -> Opt
 fn read_alias(word: &str) -> Result<Name, String> {
     let name = Name::from_host(word).map_err(|error| error.to_string())?;
     if name.is_wildcard() {
-        return Err("a wildcard is no target".to_owned());
+        return Err("a wildcard cannot be a target".to_owned());
     }
     let is_numeric = |label: &[u8]| label.iter().all(u8::is_ascii_digit);
     if name.labels().last().is_some_and(is_numeric) {

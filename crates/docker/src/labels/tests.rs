@@ -230,7 +230,7 @@ fn targets_beyond_the_bound_are_counted() {
     assert_eq!(request.problems.count, 6);
     assert_eq!(
         request.problems.shown,
-        ["portolan.target: 6 more than the 64 a container may have"]
+        ["portolan.target: the container exceeds its limit of 64 targets by 6"]
     );
 }
 

@@ -15,7 +15,11 @@ pub(super) fn read_ttl(text: &str, problems: &mut Problems) -> Option<u32> {
     match unquoted(text).parse() {
         Ok(ttl) if ttl <= MAX_TTL => Some(ttl),
         _ => {
-            problems.add(TTL_LABEL, text, format!("a TTL is 0 to {MAX_TTL} seconds"));
+            problems.add(
+                TTL_LABEL,
+                text,
+                format!("the TTL must be between 0 and {MAX_TTL} seconds"),
+            );
             None
         }
     }

@@ -276,7 +276,7 @@ fn not_text(line: &[u8]) -> &[u8] {
 /// What to write for a first word that is no address.
 fn address_meant(word: &str) -> Option<String> {
     if let Ok(address) = word.parse::<SocketAddr>() {
-        return Some(format!("write {}: there are no ports here", address.ip()));
+        return Some(format!("write {} without a port", address.ip()));
     }
     let (start, rest) = word.split_once('/').unwrap_or((word, ""));
     if !rest.is_empty() && parse_address(start).is_some() {
@@ -291,7 +291,7 @@ fn address_meant(word: &str) -> Option<String> {
         // Some programs take such a number for an octal one.
         return parts
             .any(is_padded)
-            .then(|| "write its numbers without zeros in front".to_owned());
+            .then(|| "remove the leading zeros from the address".to_owned());
     }
     let is_name = Name::from_host(word).is_ok();
     is_name.then(|| "write the address first, then its names".to_owned())

@@ -46,7 +46,7 @@ impl Families {
         let queries = IntCounterVec::new(
             Opts::new(
                 "coredns_traefik_externals_queries_total",
-                "Queries for addresses that no stage before knew, by type and result.",
+                "Address queries that no earlier directive answered, by type and result.",
             ),
             &["type", "result"],
         )?;
@@ -69,7 +69,7 @@ impl Families {
             )?,
             parse_errors: IntCounter::new(
                 "coredns_traefik_externals_parse_errors_total",
-                "Traefik's files that could not be read; what they said before stays.",
+                "Traefik files that could not be read; their previous names are kept.",
             )?,
         };
         registry.register(Box::new(families.records.clone()))?;

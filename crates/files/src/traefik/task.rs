@@ -272,8 +272,8 @@ fn directory(config: &Config) -> Target {
 /// The files of variables of a directive.
 fn env_files(config: &Config) -> Target {
     Target {
-        kind: "file of variables",
-        missing: "file of variables does not exist yet",
+        kind: "environment file",
+        missing: "environment file does not exist yet",
         paths: config.env_files.clone(),
         selection: Selection {
             extensions: &[],

@@ -91,7 +91,7 @@ impl Report {
             (
                 DOUBTFUL_FILE,
                 doubts,
-                format!("The file of the zone {zone} has doubtful records."),
+                format!("The file of the zone {zone} has questionable records."),
             ),
         ] {
             let Some((first, others)) = warnings.split_first() else {
@@ -166,7 +166,7 @@ impl Report {
                 format!("No file in {directory} is served as a zone."),
             )
             .with_detail(format!(
-                "The name of {example} does not give a zone of this directive."
+                "The file name {example} does not match a zone of this directive."
             ))
             .with_remedy(problems::with_restart(&self.target, remedy.to_owned()))
             .with_plugin(self.target.plugin)

@@ -81,20 +81,17 @@ impl CacheFamilies {
             entries: gauges("coredns_cache_entries", "Entries in the cache.")?,
             size: gauges(
                 "portolan_cache_size_bytes",
-                "Octets that the entries of the cache take.",
+                "Bytes used by the entries of the cache.",
             )?,
             hits: of_store("coredns_cache_hits_total", "Answers from the cache.")?,
             evictions: of_store(
                 "coredns_cache_evictions_total",
-                "Entries that made room for others.",
+                "Entries evicted from the cache.",
             )?,
-            requests: of_cache(
-                "coredns_cache_requests_total",
-                "Questions put to the cache.",
-            )?,
+            requests: of_cache("coredns_cache_requests_total", "Cache lookups.")?,
             misses: of_cache(
                 "coredns_cache_misses_total",
-                "Questions that the cache had no answer to.",
+                "Cache lookups that found no answer.",
             )?,
             prefetches: of_cache(
                 "coredns_cache_prefetch_total",
@@ -102,7 +99,7 @@ impl CacheFamilies {
             )?,
             drops: of_cache(
                 "coredns_cache_drops_total",
-                "Responses not kept because they answer another question.",
+                "Responses not cached because they do not match the query.",
             )?,
             stale: of_cache(
                 "coredns_cache_served_stale_total",

@@ -219,7 +219,7 @@ impl Fetcher {
         self.keep(question, generation, |cache| {
             let kind = cache.keep(question, message, clock(), epoch());
             if kind == Some(Kind::Failure) {
-                tracing::debug!(plugin = "cache", "failure kept");
+                tracing::debug!(plugin = "cache", "failure cached");
             }
         });
     }

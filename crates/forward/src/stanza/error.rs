@@ -15,15 +15,15 @@ pub enum BuildError {
     #[error("more than {MAX_UPSTREAMS} TOs configured: {0}")]
     TooManyUpstreams(usize),
     /// The name that an upstream has to prove is not valid.
-    #[error("not a name that a certificate can carry: {0}")]
+    #[error("not a valid TLS server name: {0}")]
     ServerName(String),
     /// A certificate or key for TLS cannot be used.
     #[error("tls: {0}")]
     Tls(CertificateError),
     /// There is nobody to vouch for upstreams.
     #[error(
-        "tls: this system has no certificate authorities: install ca-certificates, \
-         or name a file with 'tls'"
+        "tls: this system has no certificate authorities: install ca-certificates, or specify a \
+         CA file with 'tls'"
     )]
     NoAuthorities,
 }

@@ -196,7 +196,9 @@ impl Cause {
             Some(rustls::Error::InvalidCertificate(
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
             )) => return "has a certificate that is not valid yet by this host's clock",
-            Some(rustls::Error::InvalidCertificate(_)) => return "does not prove its name",
+            Some(rustls::Error::InvalidCertificate(_)) => {
+                return "has a certificate that cannot be verified";
+            }
             _ => {}
         }
         match self {
@@ -213,7 +215,7 @@ impl Cause {
             | Self::Spelling
             | Self::NoEdns
             | Self::HopRcode(_)
-            | Self::Unwell(_) => "does not answer as it should",
+            | Self::Unwell(_) => "sends invalid or unexpected responses",
         }
     }
 }
@@ -237,8 +239,8 @@ impl fmt::Display for Cause {
             Self::Http(reason) => write!(f, "http: {reason}"),
             Self::Closed | Self::Declined => f.write_str("connection closed by the upstream"),
             Self::Mismatch => f.write_str("response does not match the query"),
-            Self::Spelling => f.write_str("response spells the name in another way"),
-            Self::NoEdns => f.write_str("upstream does not speak EDNS"),
+            Self::Spelling => f.write_str("response does not preserve the case of the query name"),
+            Self::NoEdns => f.write_str("upstream does not support EDNS"),
             Self::HopRcode(rcode) | Self::Unwell(rcode) => write!(f, "upstream answered {rcode}"),
         }
     }

@@ -282,7 +282,10 @@ async fn what_tls_lacks_is_told_at_the_start() {
         }
     }
     let error = Forward::build(config, &context).await.unwrap_err();
-    assert!(error.to_string().contains("not a name"), "{error}");
+    assert!(
+        error.to_string().contains("not a valid TLS server name"),
+        "{error}"
+    );
 }
 
 /// An authority, what it vouches for, and its certificate in a file.

@@ -225,7 +225,7 @@ impl Entry {
         if self.hidden.contains(name) {
             return Some(Omission::new(
                 Reason::Hidden,
-                "another object comes first",
+                "another object with this name takes precedence",
                 "Remove one of them, or change the order of resources.",
             ));
         }
@@ -251,7 +251,7 @@ impl Entry {
                     || {
                         Omission::new(
                             Reason::OnlyPublished,
-                            "publish_only gives it to publishers alone",
+                            "publish_only makes it available to publishers only",
                             "To have it answered too, add a k8s_gateway without publish_only.",
                         )
                     },
@@ -285,7 +285,7 @@ impl Entry {
         is_its.then(|| {
             Omission::new(
                 Reason::NotSelected,
-                "it is no LoadBalancer and has no externalIPs",
+                "it is not a LoadBalancer and has no externalIPs",
                 "Give it externalIPs, or make it a LoadBalancer.",
             )
         })

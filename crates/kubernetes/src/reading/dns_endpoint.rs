@@ -41,9 +41,11 @@ impl Reading<'_> {
             Ok(Rtype::A | Rtype::AAAA | Rtype::CNAME) => {
                 return self.point(slice::from_ref(name), &[], &record.targets);
             }
-            _ if self.config.publish_only => "is not published: only A, AAAA and CNAME are",
+            _ if self.config.publish_only => {
+                "is not published: only A, AAAA and CNAME records are published"
+            }
             Ok(Rtype::NS) if self.config.zones.contains(name) || name.is_wildcard() => {
-                "cannot stand at the name of the zone or at a wildcard"
+                "is not allowed at the zone apex or at a wildcard"
             }
             Ok(rtype @ (Rtype::TXT | Rtype::MX | Rtype::SRV | Rtype::NS)) => {
                 if self
@@ -54,9 +56,9 @@ impl Reading<'_> {
                 {
                     return self.zone_records(name, rtype, &record.targets);
                 }
-                "needs a zone: write its name behind k8s_gateway"
+                "needs a zone: add the zone's name after k8s_gateway"
             }
-            _ => "is none of the types A, AAAA, CNAME, TXT, MX, SRV and NS",
+            _ => "is not one of the types A, AAAA, CNAME, TXT, MX, SRV and NS",
         };
         self.bad(Reason::BadTarget, &record.rtype, fault);
     }
@@ -75,7 +77,7 @@ impl Reading<'_> {
                 None => self.bad(
                     Reason::BadTarget,
                     text,
-                    &format!("is no value of type {rtype}"),
+                    &format!("is not a valid value for type {rtype}"),
                 ),
             }
         }

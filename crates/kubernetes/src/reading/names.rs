@@ -44,7 +44,7 @@ impl Reading<'_> {
             .filter(|item| !self.object.hosts.iter().any(|host| **host == **item))
             .filter_map(|item| Name::from_host(item).ok())
             .collect();
-        let why = "its hostname annotation counts only with publish_only";
+        let why = "its hostname annotation is used only with publish_only";
         let remedy = "To have it answered, add it to the hosts in its spec.";
         self.omit(&names, Omission::new(Reason::NotSelected, why, remedy));
     }
@@ -100,7 +100,13 @@ impl Reading<'_> {
     /// The name that a text is. One that is none is noted.
     pub(super) fn name(&mut self, text: &str) -> Option<Name> {
         Name::from_host(text)
-            .inspect_err(|error| self.bad(Reason::BadName, text, &format!("is no name: {error}")))
+            .inspect_err(|error| {
+                self.bad(
+                    Reason::BadName,
+                    text,
+                    &format!("is not a valid name: {error}"),
+                )
+            })
             .ok()
     }
 }

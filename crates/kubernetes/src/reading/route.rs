@@ -56,7 +56,7 @@ impl<'a> Reading<'a> {
             return Err(Omission::new(
                 Reason::NotAccepted,
                 why,
-                "kubectl describe of the route tells why.",
+                "Run kubectl describe on the route to see why.",
             ));
         }
         for listener in self.admitting(accepting) {
@@ -73,7 +73,7 @@ impl<'a> Reading<'a> {
         }
         self.point(&names, &[self.object, holder, gateway], &gateway.status);
         if !refused.is_empty() {
-            let why = format!("no listener of {} takes it", parent.key);
+            let why = format!("no listener of {} accepts it", parent.key);
             let remedy = "Compare the route with hostname, protocol and allowedRoutes there.";
             self.omit(&refused, Omission::new(Reason::NoListener, why, remedy));
         }
@@ -119,7 +119,7 @@ impl<'a> Reading<'a> {
             && !namespaces.is_empty()
             && !namespaces.iter().any(|it| **it == *key.namespace)
         {
-            let why = "\"gateway_namespaces\" leaves the Gateway out";
+            let why = "\"gateway_namespaces\" excludes the Gateway";
             return Err(Omission::new(Reason::NotSelected, why, select::REMEDY));
         }
         let remedy = "Check its parentRefs, and that this server may list the parent.";

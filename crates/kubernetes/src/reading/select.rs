@@ -26,22 +26,22 @@ pub(super) fn refusal(object: &Object, config: &Config) -> Option<&'static str> 
         _ if !config.publish_only && labels.get("k8s-gateway.dns/ignore") == Some("true") => {
             "it has the label k8s-gateway.dns/ignore"
         }
-        _ if !config.labels.iter().all(matches) => "\"labels\" leaves it out",
+        _ if !config.labels.iter().all(matches) => "\"labels\" excludes it",
         _ if !config
             .annotations
             .iter()
             .all(|it| it.matches(|key| annotations.get(key))) =>
         {
-            "\"annotations\" leaves it out"
+            "\"annotations\" excludes it"
         }
         Kind::Ingress if !has_class(object, &config.ingress_classes) => {
-            "\"ingressClasses\" leaves it out"
+            "\"ingressClasses\" excludes it"
         }
         Kind::Service if !services.is_empty() && !services.iter().any(matches) => {
-            "\"serviceLabelSelectors\" leaves it out"
+            "\"serviceLabelSelectors\" excludes it"
         }
         Kind::Service if !has_class(object, &config.service_types) => {
-            "\"service_types\" leaves it out"
+            "\"service_types\" excludes it"
         }
         Kind::Gateway => gateway_refusal(object, config)?,
         _ => return None,
@@ -55,14 +55,14 @@ pub(super) fn gateway_refusal(gateway: &Object, config: &Config) -> Option<&'sta
         text.split_once('/').unwrap_or((&key.namespace, text)) == (&*key.namespace, &*key.name)
     };
     if !config.gateways.is_empty() && !config.gateways.iter().any(is_it) {
-        return Some("\"gateways\" leaves the Gateway out");
+        return Some("\"gateways\" excludes the Gateway");
     }
     let matches = |selector: &Selector| selector.matches(|key| gateway.labels.get(key));
     if !config.gateway_labels.iter().all(matches) {
-        return Some("\"gateway_labels\" leaves the Gateway out");
+        return Some("\"gateway_labels\" excludes the Gateway");
     }
     (!has_class(gateway, &config.gateway_classes))
-        .then_some("\"gatewayClasses\" leaves the Gateway out")
+        .then_some("\"gatewayClasses\" excludes the Gateway")
 }
 
 /// Whether an object is of one of the classes, if there are any.

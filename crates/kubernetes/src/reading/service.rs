@@ -50,7 +50,7 @@ impl<'a> Reading<'a> {
                 &names,
                 Omission::new(
                     Reason::NotSelected,
-                    "a NodePort counts only with publish_only",
+                    "a NodePort service is used only with publish_only",
                     "Give it externalIPs, or make it a LoadBalancer.",
                 ),
             );

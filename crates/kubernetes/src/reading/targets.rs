@@ -93,18 +93,18 @@ pub(super) fn no_address(object: &Object) -> Omission {
         ),
         Kind::Service if *object.class != *"LoadBalancer" => (
             "it has no external address and no ready endpoint",
-            "Make it a LoadBalancer. Ready pods count only if it is headless or has \
+            "Make it a LoadBalancer. Ready pods are used only if it is headless or has \
              resolve-endpoints.",
         ),
         Kind::Service | Kind::Gateway => (
             "its status has no address",
-            "See why the load balancer gives it none, or set target.",
+            "Check why the load balancer assigns it no address, or set target.",
         ),
         Kind::Node => ("it has no address of that type", "Change nodeAddressType."),
-        Kind::DnsEndpoint => ("it has no target", "Give the endpoint targets."),
+        Kind::DnsEndpoint => ("it has no target", "Add targets to the endpoint."),
         _ => (
             "its Gateway has no address",
-            "See why the load balancer gives the Gateway none, or set target.",
+            "Check why the load balancer assigns the Gateway no address, or set target.",
         ),
     };
     Omission::new(Reason::NoAddress, why, remedy)

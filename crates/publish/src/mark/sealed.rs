@@ -19,7 +19,7 @@ pub struct Seal(LessSafeKey);
 
 /// A text that is no such key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("an AES key has 32 octets, as they are or in base 64")]
+#[error("an AES key must be 32 bytes long, either raw or encoded in base64")]
 pub struct SealError;
 
 /// Longest text that is read, in octets.

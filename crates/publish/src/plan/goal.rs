@@ -73,7 +73,7 @@ struct Merged {
 }
 
 /// The reason for a name whose record type the configuration excludes.
-pub(crate) const OTHER_TYPE: &str = "'types' does not have its type";
+pub(crate) const OTHER_TYPE: &str = "'types' does not include its type";
 
 /// The reasons for a name that belongs to none of the publisher's zones.
 pub(crate) const UNPLACED: [&str; 2] = [NO_ZONE, FILTERED];
@@ -126,7 +126,7 @@ impl<'w> Goals<'w> {
                     || it.is_within(zone.apex()) && zone.takes(&it)
             };
             if !place.is_some_and(fits) {
-                let why = "its name leaves no room for the mark that says that it is ours";
+                let why = "the name of its ownership record would be too long or outside the zone";
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Outside, why);
             } else if merged.has_private && settings.target == Some(Target::Addresses(Vec::new())) {
@@ -139,7 +139,8 @@ impl<'w> Goals<'w> {
                 goals.untouched.insert(name.clone());
                 goals.keep(name, State::Waiting, "it has no usable address yet");
             } else if merged.data.is_empty() {
-                let why = "others are not told addresses such as it has: write 'target'";
+                let why = "it has only addresses that are not published, such as private ones: set \
+                     'target'";
                 goals.keep(name, State::Private, why);
             } else {
                 goals.wanted.push(name);

@@ -72,8 +72,8 @@ impl Judge<'_> {
     pub(super) fn compare(&self, name: &Name, goal: &Goal, held: &[Held]) -> Verdict {
         let place = held.first().and_then(|held| held.place.as_ref());
         if self.nodes.is_hidden(name) || place.is_some_and(|place| self.nodes.is_hidden(place)) {
-            let why = "the zone hands it over to other servers (NS or DNAME), so that nobody \
-                       would see it here";
+            let why = "the zone delegates or redirects it (NS or DNAME), so a record here would \
+                       have no effect";
             return Verdict::keep(State::Outside, why.to_owned());
         }
         match goal {
@@ -134,11 +134,11 @@ impl Judge<'_> {
             && wanted.all(|held| held.set.is_some() && self.may_delete(held))
         {
             kept.why
-                .push_str(", and stays beside the addresses that are published");
+                .push_str(", and remains alongside the published addresses");
         }
         let may_go = self.may_delete(alias) && blocked.is_none();
         if alias.set.is_some() && !may_go {
-            let why = "addresses cannot stand beside its alias".to_owned();
+            let why = "address records cannot coexist with its CNAME record".to_owned();
             let state = State::Conflict;
             return Verdict::new(None, blocked.or(Some(Kept { state, why })));
         }
@@ -179,7 +179,7 @@ impl Judge<'_> {
     /// A name that is an alias, beside which nothing else may be (RFC 1034 §3.6.2).
     fn alias(&self, name: &Name, targets: &BTreeSet<Name>, empty: &Set, held: &[Held]) -> Verdict {
         if name == self.nodes.apex() && !self.settings.has_apex_alias {
-            let why = "a zone cannot be an alias itself: give it addresses";
+            let why = "the zone apex cannot be a CNAME record: give it addresses";
             return Verdict::keep(State::Conflict, why.to_owned());
         }
         let [addresses @ .., alias] = held else {
@@ -193,7 +193,7 @@ impl Judge<'_> {
             held.iter().all(|held| held.rtype != *rtype) && !is_fine
         };
         if let Some(rtype) = self.nodes.types(name).find(is_beside) {
-            let why = format!("an alias cannot stand beside its record of type {rtype}");
+            let why = format!("a CNAME record cannot coexist with its record of type {rtype}");
             return Verdict::keep(State::Conflict, why);
         }
         let blocked = addresses.iter().find_map(|held| match held.holder {
@@ -203,7 +203,7 @@ impl Judge<'_> {
                 Some(Kept {
                     state: State::Conflict,
                     why: format!(
-                        "an alias cannot stand beside its record of type {}",
+                        "a CNAME record cannot coexist with its record of type {}",
                         held.rtype
                     ),
                 })
@@ -322,7 +322,7 @@ impl Held {
             Holder::Nobody if self.set.is_none() => None,
             Holder::Nobody if self.rtype == Rtype::CNAME && !is_wanted => Some(Kept {
                 state: State::Conflict,
-                why: "it is an alias that this publisher did not create".to_owned(),
+                why: "it is a CNAME record that this publisher did not create".to_owned(),
             }),
             Holder::Nobody => Some(Kept {
                 state: State::Manual,

@@ -154,7 +154,7 @@ impl<'z> Nodes<'z> {
                 1 => Holder::Us(proof),
                 _ => other(
                     State::Manual,
-                    format!("other texts stand beside our mark at {place}"),
+                    format!("{place} has other TXT records in addition to the ownership record"),
                 ),
             };
         }
@@ -164,7 +164,7 @@ impl<'z> Nodes<'z> {
         match (own, owner) {
             _ if self.raw(place, Rtype::CNAME).is_some() => other(
                 State::Conflict,
-                format!("{place}, where its mark would be, is an alias"),
+                format!("{place}, where its ownership record belongs, is a CNAME record"),
             ),
             (_, Some(owner)) if is_free && !proofs.is_empty() => Holder::Before(owner, proofs),
             (Some((owner, _)), _) | (None, Some(owner)) => {
@@ -172,7 +172,10 @@ impl<'z> Nodes<'z> {
             }
             (None, None) if !is_free => other(
                 State::Manual,
-                format!("somebody has written a text to {place}, where its mark would be"),
+                format!(
+                    "{place}, where its ownership record belongs, already has an unrelated TXT \
+                     record"
+                ),
             ),
             (None, None) => Holder::Nobody,
         }

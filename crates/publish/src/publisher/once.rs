@@ -43,7 +43,10 @@ impl<P: Provider> Publisher<P> {
             let (publisher, owner) = (&*self.config.name, &self.config.settings.owner);
             let hint = match self.is_withdrawing {
                 true => "check 'owner', 'zone' and 'txt_prefix'",
-                false => "check the labels of containers, and the names that are left alone",
+                false => {
+                    "check the container labels, and the names that are logged as 'name left \
+                     alone'"
+                }
             };
             tracing::warn!(
                 plugin = "publish",

@@ -141,7 +141,7 @@ impl<P: Provider> Publisher<P> {
                 }
                 Outcome::Outdated => {
                     is_outdated = true;
-                    let why = "the server has something at this name that it did not list";
+                    let why = "the server has a record at this name that it did not list";
                     (State::Manual, why.to_owned())
                 }
                 Outcome::Refused(answer) => {

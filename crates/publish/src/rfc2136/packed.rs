@@ -94,17 +94,17 @@ impl Packer {
         let mut is_over = None;
         for record in message.records().filter(|it| it.section == Section::Answer) {
             if is_over == Some(true) {
-                return Err(Broken::Malformed("it goes on behind its end"));
+                return Err(Broken::Malformed("data follows the final SOA record"));
             }
             if record.class != Class::IN {
-                return Err(Broken::Malformed("a record of another class"));
+                return Err(Broken::Malformed("a record has the wrong class"));
             }
             let read = record.owner().zip(record.expanded_rdata());
             let (owner, rdata) = read.ok_or(Broken::Malformed("a name cannot be read"))?;
             is_over = Some(self.ends(&owner, record.rtype, &rdata)?);
             self.add(&owner, record.rtype, record.ttl, &rdata)?;
         }
-        is_over.ok_or(Broken::Malformed("a message without answers"))
+        is_over.ok_or(Broken::Malformed("a message has no answer records"))
     }
 
     /// Returns the serial that the transfer has begun with.
@@ -128,7 +128,7 @@ impl Packer {
             }
             (Some(_), None) => Ok(false),
             (first, last) if first == last => Ok(true),
-            _ => Err(Broken::Malformed("it ends with another SOA")),
+            _ => Err(Broken::Malformed("it ends with a different SOA record")),
         }
     }
 

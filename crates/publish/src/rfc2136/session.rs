@@ -167,7 +167,7 @@ impl Session {
         let key = self.key.as_ref();
         let exchange = key.map(|key| Exchange::begin(key, &mut octets, unix_seconds()));
         let length = u16::try_from(octets.len());
-        let length = length.map_err(|_| Failure::Malformed("a question that is too long"))?;
+        let length = length.map_err(|_| Failure::Malformed("the query is too long"))?;
         let framed = [&length.to_be_bytes(), &octets[..]].concat();
         let sending = async {
             self.stream.write_all(&framed).await?;
@@ -194,9 +194,9 @@ impl Session {
             read.map_err(|_| Failure::Late(self.server.to_string(), self.patience))??;
         self.verify(question, &mut octets)?;
         let message = Message::parse(octets);
-        let message = message.map_err(|_| Failure::Malformed("it is no DNS message"))?;
+        let message = message.map_err(|_| Failure::Malformed("it is not a DNS message"))?;
         if message.id() != question.id {
-            return Err(Failure::Malformed("it answers another question"));
+            return Err(Failure::Malformed("it does not match the query"));
         }
         Ok(message)
     }
@@ -279,6 +279,8 @@ async fn encrypt(
     let stream = stream.map_err(|error| Failure::Tls(error.to_string()))?;
     match stream.get_ref().1.protocol_version() {
         Some(ProtocolVersion::TLSv1_3) => Ok(Box::new(stream)),
-        _ => Err(Failure::Tls("the server has no TLS 1.3".to_owned())),
+        _ => Err(Failure::Tls(
+            "the server does not support TLS 1.3".to_owned(),
+        )),
     }
 }

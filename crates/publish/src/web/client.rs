@@ -157,7 +157,7 @@ impl Client {
             octets += answer.octets;
             let (Value::Array(items), Some(total)) = open(answer)? else {
                 return Err(Failure::NoApi(
-                    "something else than a list with its length".to_owned(),
+                    "with something other than a list and its total count".to_owned(),
                 ));
             };
             count += items.len();

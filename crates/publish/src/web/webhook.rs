@@ -159,7 +159,7 @@ impl Webhook {
                         .collect();
                 } else if !unadjusted.contains(&key) {
                     let why = format!(
-                        "the webhook does not take its record of type {}: see 'types'",
+                        "the webhook does not accept its record of type {}: see 'types'",
                         part.rtype
                     );
                     dropped.insert(
@@ -274,7 +274,7 @@ fn endpoints(answer: &Answer) -> Result<Vec<(Key, Record)>, Failure> {
         // Go writes an empty list so.
         Some(Value::Null) => Ok(Vec::new()),
         _ => Err(Failure::Malformed(
-            "it is no list of endpoints, or too long a one",
+            "it is not a list of endpoints, or the list is too long",
         )),
     }
 }
@@ -284,7 +284,7 @@ fn scope(answer: &Answer) -> Result<Scope, Failure> {
     let media_type = answer.header("content-type").unwrap_or_default();
     if !media_type.replace(' ', "").eq_ignore_ascii_case(MEDIA_TYPE) {
         return Err(Failure::NoApi(format!(
-            "with another type than {MEDIA_TYPE}"
+            "with a content type other than {MEDIA_TYPE}"
         )));
     }
     let domains = |pointer: &str| -> Vec<Domain> {
@@ -304,7 +304,7 @@ fn scope(answer: &Answer) -> Result<Scope, Failure> {
         let text = answer.at(pointer).as_str().filter(|text| !text.is_empty());
         text.map(Regex::new)
             .transpose()
-            .map_err(|_| Failure::Malformed("its filter is no regular expression"))
+            .map_err(|_| Failure::Malformed("its filter is not a valid regular expression"))
     };
     Ok(Scope {
         domains: [domains("/include"), domains("/filters")].concat(),

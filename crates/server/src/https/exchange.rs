@@ -120,7 +120,7 @@ fn client(connection: &Connection, headers: &HeaderMap) -> Result<SocketAddr, St
             .listeners
             .headers_refused
             .inc();
-        tracing::debug!(%sender, "X-Forwarded-For from outside of proxyproto's allow");
+        tracing::debug!(%sender, "ignoring X-Forwarded-For: proxyproto does not allow the sender");
     }
     Ok(sender)
 }
@@ -157,7 +157,7 @@ fn success(connection: &Connection, octets: Vec<u8>) -> Response<Full<Bytes>> {
 /// A response that says what is wrong, also to whoever has typed the URL into a browser.
 fn failure(connection: &Connection, status: StatusCode) -> Response<Full<Bytes>> {
     let text = match status {
-        StatusCode::NOT_FOUND => "queries go to /dns-query\n",
+        StatusCode::NOT_FOUND => "send DNS queries to /dns-query\n",
         StatusCode::INTERNAL_SERVER_ERROR => "the server gives no response to this query\n",
         _ => "expected a DNS query: GET with ?dns=BASE64URL, or POST of application/dns-message\n",
     };

@@ -31,7 +31,7 @@ impl AclFamilies {
         Ok(Self {
             allowed: family(
                 "coredns_acl_allowed_requests_total",
-                "DNS requests that acl let pass.",
+                "DNS requests that acl allowed.",
                 &["server", "view"],
             )?,
             blocked: family(

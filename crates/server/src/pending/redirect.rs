@@ -64,7 +64,7 @@ impl Pending {
             return Some(Err(Failure {
                 rcode: Rcode::SERVFAIL,
                 ede: None,
-                message: "the chain of aliases does not end".to_owned(),
+                message: "the CNAME chain loops or is too long".to_owned(),
             }));
         }
         let message = aliases::query_about(&target, &self.message, &query);

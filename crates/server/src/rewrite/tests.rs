@@ -112,7 +112,7 @@ fn a_name_that_is_none_is_not_asked_for() {
         let rules = vec![rule(NameMatch::Pattern(pattern(r"^(\w+)\.")), to, false)];
         let verdict = judge(rules, "abcdefghijklmno.test");
         assert!(
-            matches!(&verdict, Verdict::Fail(why) if why.contains("no name")),
+            matches!(&verdict, Verdict::Fail(why) if why.contains("invalid name")),
             "{verdict:?}"
         );
     }

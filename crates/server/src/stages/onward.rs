@@ -187,7 +187,7 @@ impl Stages<'_> {
     pub(super) fn circle(&self, plugin: &'static str, out: &mut Vec<u8>) -> Outcome {
         self.shared.families.cname_loops.inc();
         let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
-        outcome.because("the chain of aliases does not end")
+        outcome.because("the CNAME chain loops or is too long")
     }
 }
 

@@ -24,12 +24,12 @@ impl Stages<'_> {
             .looked_at
             .saturating_duration_since(self.received.now);
         let why = if waited > MAX_WAIT {
-            "the signatures were not made in time"
+            "signing timed out"
         } else if let Some(made) = job.submit() {
             let pending = self.pending("dnssec", Vec::new(), None);
             return Err(pending.early(Awaited::Signatures(made)));
         } else {
-            "too many queries wait for signatures"
+            "too many queries are waiting for signatures"
         };
         Ok(self.empty(out, "dnssec", Rcode::SERVFAIL).because(why))
     }

@@ -102,6 +102,6 @@ impl Drop for Messages {
         let result = if self.is_whole { "ok" } else { "aborted" };
         let ((zone, kind), client) = (&self.sending.labels, self.sending.client);
         self.sending.transfers.count(zone, kind, result);
-        tracing::debug!(%zone, %client, kind, result, "zone handed over");
+        tracing::debug!(%zone, %client, kind, result, "zone transfer sent");
     }
 }

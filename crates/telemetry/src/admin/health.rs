@@ -141,7 +141,7 @@ fn failure(target: SocketAddr, error: &io::Error) -> Problem {
         .with_detail(format!("{error}. Health checks from outside may fail too."))
         .with_remedy(
             "Check that this host has the address and that no firewall blocks it, and that the \
-             server has processor time and file descriptors left.",
+             server has CPU time and file descriptors left.",
         )
         .with_plugin("health")
 }

@@ -60,7 +60,7 @@ impl Readers {
         match given.ct_eq(&token).into() {
             true => Ok(true),
             false => {
-                let detail = "this is not the token in token_file of console";
+                let detail = "the token does not match the token_file of the console directive";
                 Err(Refusal::new(StatusCode::UNAUTHORIZED, detail))
             }
         }
@@ -73,14 +73,15 @@ impl Readers {
         };
         if !(self.networks)(client) {
             let detail = format!(
-                "{client} is not in a network that may read: add it to allow_from of console"
+                "{client} is not allowed to use the console: add it to allow_from in the console \
+                 directive"
             );
             return Err(Refusal::new(StatusCode::FORBIDDEN, detail));
         }
         if (self.is_restricted)(client) {
             let detail = format!(
-                "acl restricts the queries of {client}, and the console shows all names: to let \
-                 it read anyway, add its address to allow_from of console"
+                "acl restricts the queries of {client}, and the console shows all names: to allow \
+                 access anyway, add its address to allow_from in the console directive"
             );
             return Err(Refusal::new(StatusCode::FORBIDDEN, detail));
         }
@@ -92,8 +93,8 @@ impl Readers {
             return Ok(());
         }
         let detail = format!(
-            "this server does not know that it is called {host:?}: write 'console {{ host NAME }}' \
-             with that name, use a local name that points to this host, or call the server by its address"
+            "the host name {host:?} is not allowed for the console: add 'console {{ host NAME }}' \
+             with that name, use a local name that points to this host, or connect by IP address"
         );
         Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, detail))
     }

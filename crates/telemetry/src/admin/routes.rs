@@ -87,7 +87,7 @@ fn handed_in(route: &Route, readers: &Readers) -> MethodRouter {
     match route.refusal {
         Some(refusal) => methods.fallback(async move || (StatusCode::METHOD_NOT_ALLOWED, refusal)),
         None if is_api(path) => methods.fallback(async move |method: axum::http::Method| {
-            let detail = format!("{method} is not taken here");
+            let detail = format!("the method {method} is not allowed for this path");
             problem(StatusCode::METHOD_NOT_ALLOWED, &detail, None)
         }),
         None => methods,
@@ -116,16 +116,22 @@ fn admit(
         // Who has it need not be near.
         Access::Neighbors | Access::Local if readers.know(fields)? => Ok(()),
         Access::Neighbors => readers.admit(ends, fields),
-        Access::Local if client == Client::Elsewhere => forbidden("only from the host itself"),
+        Access::Local if client == Client::Elsewhere => {
+            forbidden("this request is allowed only from the server's own host")
+        }
         // A browser says which page asks.
-        Access::Local if fields.contains_key(ORIGIN) => forbidden("not from a page in a browser"),
+        Access::Local if fields.contains_key(ORIGIN) => {
+            forbidden("this request is not allowed from a web page")
+        }
         // One on this host speaks for whoever asks it.
         Access::Local if PROXIES.iter().any(|field| fields.contains_key(*field)) => {
-            forbidden("not through a proxy")
+            forbidden("this request is not allowed through a proxy")
         }
         Access::Local => Ok(()),
         Access::Owner if ends.is_owner() => Ok(()),
-        Access::Owner => forbidden("only root and the user of the server, over its socket"),
+        Access::Owner => forbidden(
+            "this request is allowed only for root and the server's user, over the server's socket",
+        ),
     }
 }
 

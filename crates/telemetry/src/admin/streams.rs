@@ -64,7 +64,7 @@ impl Streams {
     /// Sends events for as long as there are any and the client listens, if there is a place.
     pub(super) fn open(&self, events: mpsc::Receiver<Event>) -> Response {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
-            let detail = format!("{MAX_STREAMS} clients listen already, as many as may");
+            let detail = format!("the limit of {MAX_STREAMS} streaming clients has been reached");
             let mut refused = problem(StatusCode::SERVICE_UNAVAILABLE, &detail, None);
             let fields = refused.headers_mut();
             fields.insert(RETRY_AFTER, HeaderValue::from_static("10"));

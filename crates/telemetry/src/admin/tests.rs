@@ -124,7 +124,7 @@ async fn names_are_flushed_for_clients_on_this_host_only() {
             "POST",
             "/cache/flush?name=a",
             403,
-            "only from the host itself\n",
+            "this request is allowed only from the server's own host\n",
         ),
         (Client::Elsewhere, "GET", "/cache/flush", 405, ""),
         (Client::Elsewhere, "GET", "/members", 200, "[]"),

@@ -131,7 +131,7 @@ fn a_bad_name_is_shown_escaped_and_short() {
         shown[0],
         r#""a\n": character '\n' is not allowed in a name"#
     );
-    assert!(shown[1].ends_with("...\": label longer than 63 octets"));
+    assert!(shown[1].ends_with("...\": label longer than 63 bytes"));
 }
 
 #[test]

@@ -45,13 +45,16 @@ fn what_is_written_is_that_again() {
 fn what_is_no_whole_copy_is_told() {
     let cut = VERSION_1.rsplit_once("\nwww").unwrap().0;
     for (text, expected) in [
-        ("", "not a copy of version 1"),
-        ("@ SOA a b 1 2 3 4 5\n", "not a copy of version 1"),
+        ("", "the file is not a zone copy in format version 1"),
+        (
+            "@ SOA a b 1 2 3 4 5\n",
+            "the file is not a zone copy in format version 1",
+        ),
         (
             &VERSION_1.replace("version 1", "version 2"),
-            "not a copy of version 1",
+            "the file is not a zone copy in format version 1",
         ),
-        (cut, "it breaks off"),
+        (cut, "the file is truncated"),
         (
             &VERSION_1.replace("192.0.2.1", "192.0.2.x"),
             "example.org.zone:",

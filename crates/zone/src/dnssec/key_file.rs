@@ -42,7 +42,8 @@ impl ZoneKey {
     /// The first mistake in either, or why such a key does not sign here.
     pub fn read(public: Source, private: Source) -> Result<Self, Mistake> {
         let file = Arc::clone(&public.name);
-        let no_include = &mut |_: &str, _: &str| Err("a key stands in one file".to_owned());
+        let no_include =
+            &mut |_: &str, _: &str| Err("a key file cannot include other files".to_owned());
         let records = master::read(&Name::root(), public, no_include)?.records;
         let place = records.last().map(|record| (record.place.1, 1));
         let wrong = |message: &str| mistake(&file, place, message);
@@ -66,8 +67,8 @@ impl ZoneKey {
             13..=15 => private.elliptic(algorithm, public)?,
             _ => {
                 return Err(wrong(&format!(
-                    "algorithm {algorithm} is none of 8, 10, 13, 14 and 15: make a key with \
-                     'dnssec-keygen -a 13'"
+                    "algorithm {algorithm} is not supported (only 8, 10, 13, 14 and 15 are): \
+                     create a key with 'dnssec-keygen -a 13'"
                 )));
             }
         };
@@ -147,7 +148,7 @@ impl Private {
     /// The times.
     fn timing(&self) -> Result<Timing, Mistake> {
         if let Some((_, place)) = self.field("Revoke") {
-            let message = "keys are not revoked here: run 'dnssec-settime -R none'";
+            let message = "revoked keys are not supported: run 'dnssec-settime -R none'";
             return Err(mistake(&self.name, Some(place), message));
         }
         let mut timing = Timing {
@@ -230,7 +231,7 @@ const ONE_RECORD: &str =
 
 /// What an RSA key has to be like.
 const RSA_SIZES: &str = "an RSA key needs 2048, 3072 or 4096 bits and an exponent of 65537 or \
-                         more: make a key with 'dnssec-keygen -a 13'";
+                         more: create a key with 'dnssec-keygen -a 13'";
 
 /// The TTL of a key whose file has none.
 pub(super) const TTL: u32 = 3_600;

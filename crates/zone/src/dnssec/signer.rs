@@ -63,10 +63,10 @@ pub enum SignError {
     #[error("no key is active")]
     NoActiveKey,
     /// Signatures would have expired by the right time.
-    #[error("the clock is earlier than the build of this program")]
+    #[error("the system clock is earlier than the build time of this program")]
     Clock,
     /// The cryptography has failed.
-    #[error("the system gives no random numbers")]
+    #[error("the system's random number generator failed")]
     Random,
 }
 

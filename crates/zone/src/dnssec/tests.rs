@@ -51,7 +51,7 @@ fn mistakes_in_a_key_have_a_place_and_do_not_show_the_secret() {
         (
             "v1.3",
             "v1.3\nRevoke: 20270101000000",
-            "K.private:2:9: keys are not revoked",
+            "K.private:2:9: revoked keys are not supported",
         ),
     ] {
         let told = read(&PUBLIC.replace(from, to), &PRIVATE.replace(from, to))

@@ -71,7 +71,7 @@ impl<'e, 't> Data<'e, 't> {
     /// Reads data of any type, in octets (RFC 3597 §5).
     fn unknown(&mut self, rtype: Rtype) -> Result<(), Fault> {
         self.next("")?;
-        let length: usize = self.number("the number of octets")?;
+        let length: usize = self.number("the length in bytes")?;
         self.hex("")?;
         if self.out.len() != length {
             return Err(Fault::OtherLength(length, self.out.len()));
@@ -94,7 +94,7 @@ impl<'e, 't> Data<'e, 't> {
             Field::Time => self.long("a time such as 3600 or 1h", time::seconds)?,
             Field::Date => self.long("a date such as 20300131000000", time::date)?,
             Field::Rtype => {
-                let rtype = self.word("a type of records", rtype_of)?;
+                let rtype = self.word("a record type", rtype_of)?;
                 self.out.extend_from_slice(&rtype.0.to_be_bytes());
             }
             Field::Algorithm => {
@@ -215,7 +215,7 @@ impl<'e, 't> Data<'e, 't> {
     fn types(&mut self) -> Result<(), Fault> {
         let mut types = Vec::new();
         while !self.tokens.is_empty() {
-            types.push(self.word("a type of records", rtype_of)?);
+            types.push(self.word("a record type", rtype_of)?);
         }
         write_types(types, &mut self.out);
         Ok(())

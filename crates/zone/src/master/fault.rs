@@ -33,88 +33,94 @@ pub struct Mistake {
 #[non_exhaustive]
 pub enum Fault {
     /// A parenthesis is open at the end.
-    #[error("this parenthesis is not closed: write ')' behind the last value")]
+    #[error("this parenthesis is not closed: write ')' after the last value")]
     OpenParenthesis,
     /// A parenthesis closes nothing.
-    #[error("this parenthesis closes nothing: leave it out")]
+    #[error("this closing parenthesis has no opening one: remove it")]
     NothingToClose,
     /// A text in quotes goes on in the next line.
-    #[error("this quote is not closed in its line: write '\"' behind the text")]
+    #[error("this quote is not closed on its line: add '\"' after the text")]
     OpenQuote,
     /// The first record has no owner.
-    #[error("there is no record before this one whose name it could have: write the name first")]
+    #[error(
+        "this record has no name, and there is no previous record to inherit one from: start the \
+         line with a name"
+    )]
     NoOwner,
     /// A name cannot be read.
     #[error("expected a domain name: {0}")]
     BadName(&'static str),
     /// A backslash stands before what is no octet.
-    #[error("a backslash takes one character or three digits up to 255: write '\\\\' for itself")]
+    #[error(
+        "a backslash must be followed by one character or by three digits up to 255: write '\\\\' \
+         for a literal backslash"
+    )]
     BadEscape,
     /// Another value was expected.
     #[error("expected {0}, found '{1}'")]
     Expected(&'static str, String),
     /// The record ends too early.
-    #[error("the record ends before {0}")]
+    #[error("expected {0}, but the record ends here")]
     Missing(&'static str),
     /// The record does not end.
-    #[error("'{0}' is more than this type of record has: leave it out, or put a text in quotes")]
+    #[error("unexpected '{0}' after the end of the record: remove it, or put the text in quotes")]
     TooManyWords(String),
     /// No type stands where one has to be.
-    #[error("expected a type of record such as A or CNAME, found '{0}'")]
+    #[error("expected a record type such as A or CNAME, found '{0}'")]
     UnknownType(String),
     /// Nothing but the name of a record is there.
-    #[error("expected a type of record such as A or CNAME behind the name")]
+    #[error("expected a record type such as A or CNAME after the name")]
     NoType,
     /// The type is known by its number only.
     #[error("{} records have no text form: write '\\# LENGTH HEXADECIMAL'", type_name(*.0))]
     UnknownForm(Rtype),
     /// Types that no zone holds.
-    #[error("{0} is for messages, not for zones: leave the record out")]
+    #[error("the type {0} is not allowed in a zone: remove the record")]
     NoData(Rtype),
     /// Another class than that of the internet.
-    #[error("only class IN is served: leave the class out")]
+    #[error("only class IN is supported: remove the class")]
     OtherClass,
     /// Data in octets has another length than it says.
-    #[error("the data should have {0} octets and has {1}: correct the number")]
+    #[error("the data is declared as {0} bytes, but has {1}: correct the length")]
     OtherLength(usize, usize),
     /// Data in octets is none of its type.
-    #[error("these octets are no data of type {}", type_name(*.0))]
+    #[error("invalid RDATA for type {}", type_name(*.0))]
     Unsound(Rtype),
     /// A character string has more than 255 octets.
-    #[error("a text here has 255 octets at most")]
+    #[error("this text is limited to 255 bytes")]
     LongText,
     /// The data of one record has more than 65,535 octets.
-    #[error("the data of a record has 65535 octets at most")]
+    #[error("the data of a record is limited to 65535 bytes")]
     TooMuchData,
     /// The value of a service parameter cannot be read.
     #[error("the value of the service parameter '{0}' cannot be read")]
     BadParameter(String),
     /// A service parameter stands there twice.
-    #[error("the service parameter '{0}' is there twice: leave one out")]
+    #[error("the service parameter '{0}' appears twice: remove one")]
     RepeatedParameter(String),
     /// The braces behind a dollar sign cannot be read.
     #[error("expected ${{OFFSET,WIDTH,BASE}} with a base of d, o, x, X, n or N, as in ${{0,3,d}}")]
     BadModifier,
     /// A directive that nobody knows.
-    #[error("unknown directive '{0}': there are $ORIGIN, $TTL, $INCLUDE and $GENERATE")]
+    #[error("unknown directive '{0}': expected $ORIGIN, $TTL, $INCLUDE or $GENERATE")]
     UnknownDirective(String),
     /// Files include one another too deep.
     #[error(
-        "files include others {} deep at most: does one include itself?",
+        "$INCLUDE is nested more than {} levels deep: check whether a file includes itself",
         super::MAX_DEPTH
     )]
     TooDeep,
     /// A zone includes more files than it may.
-    #[error("a zone has {} files at most", super::MAX_FILES)]
+    #[error("a zone is limited to {} files", super::MAX_FILES)]
     TooManyFiles,
     /// A file to be included cannot be had.
     #[error("cannot read the file to include: {0}")]
     NoFile(String),
     /// There are more records than a zone may have.
-    #[error("a zone has {0} records at most")]
+    #[error("a zone is limited to {0} records")]
     TooManyRecords(usize),
     /// The files together are larger than a zone may be.
-    #[error("the files of a zone have {} MiB at most, including what $GENERATE makes", .0 >> 20)]
+    #[error("the files of a zone are limited to {} MiB, including $GENERATE output", .0 >> 20)]
     TooLarge(usize),
     /// There is no SOA.
     #[error("the zone {0} has no SOA record: write '@ SOA ns1 hostmaster 1 3600 600 604800 300'")]
@@ -144,16 +150,19 @@ pub struct Warning {
 #[non_exhaustive]
 pub enum Doubt {
     /// A record is outside of the zone.
-    #[error("{0} is not within {1}: the record is left out")]
+    #[error("{0} is outside the zone {1}: the record is ignored")]
     OutOfZone(Name, Name),
     /// A relative name ends in the name of the zone, which is appended once more.
-    #[error("a name ends in {0}{0} here: give it a final dot, or leave out the zone")]
+    #[error(
+        "this name expands to one that ends in {0}{0}: add a final dot, or remove the zone name \
+         from it"
+    )]
     DoubledOrigin(Name),
     /// There is no NS at the apex.
-    #[error("the zone has no NS record: other servers will not take it")]
+    #[error("the zone has no NS record: secondaries will reject it")]
     NoNs,
     /// Something stands beside an alias.
-    #[error("{0} is an alias: its {1} record is left out")]
+    #[error("{0} has a CNAME record, so its {1} record is ignored")]
     BesideAlias(Name, Rtype),
     /// The SOA record is evidently meant for the apex, but is written with another owner.
     #[error(
@@ -167,7 +176,7 @@ pub enum Doubt {
     /// A digest has the first length in bytes, but its algorithm requires the second.
     #[error(
         "the digest in the {rtype} record of {0} has {2} bytes, but its algorithm requires {3}: \
-         the record is left out; copy the whole digest again",
+         the record is ignored; copy the whole digest again",
         rtype = type_name(*.1)
     )]
     DigestLength(Name, Rtype, usize, usize),
@@ -179,22 +188,25 @@ pub enum Doubt {
     )]
     UnusableDigest(Name, Rtype, usize, usize),
     /// The apex is an alias, beside its SOA.
-    #[error("the apex {0} is an alias beside its other records: other servers will not take it")]
+    #[error(
+        "the apex {0} has a CNAME record in addition to other records: secondaries will reject \
+         the zone"
+    )]
     AliasAtApex(Name),
     /// A SOA stands below the apex.
-    #[error("{0} has a SOA record, which only the apex has: it is left out")]
+    #[error("{0} has an SOA record, which is allowed only at the zone apex: the record is ignored")]
     LostSoa(Name),
     /// A second record of a type that has one.
-    #[error("{0} has more than one {1} record: the first one holds")]
+    #[error("{0} has more than one {1} record: the first one is used")]
     Second(Name, Rtype),
     /// Records of one set have several TTLs.
-    #[error("the {1} records of {0} have several TTLs: the first one holds")]
+    #[error("the {1} records of {0} have different TTLs: the first one is used")]
     OtherTtl(Name, Rtype),
     /// A TTL with more than 31 bits.
-    #[error("a TTL is 2147483647 at most: it is taken as 0")]
+    #[error("the TTL exceeds 2147483647 and is treated as 0")]
     LongTtl,
     /// An RRset that no message has room for.
-    #[error("{0} has more {1} records than a message has room for: the rest is left out")]
+    #[error("{0} has more {1} records than fit in a DNS message: the rest are ignored")]
     TooMany(Name, Rtype),
 }
 

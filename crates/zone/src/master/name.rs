@@ -21,7 +21,7 @@ pub(crate) fn read_name(token: &Token<'_>, origin: &[u8], out: &mut Vec<u8>) -> 
     }
     let is_absolute = match text {
         b"@" => false,
-        b"" => return Err(Fault::BadName("there is none")),
+        b"" => return Err(Fault::BadName("the name is empty")),
         _ if text.is_ascii() => labels(text, out)?,
         _ => internationalized(text, out)?,
     };
@@ -30,7 +30,7 @@ pub(crate) fn read_name(token: &Token<'_>, origin: &[u8], out: &mut Vec<u8>) -> 
         false => out.extend_from_slice(origin),
     }
     if out.len() - start > MAX_NAME {
-        return Err(Fault::BadName("longer than 255 octets"));
+        return Err(Fault::BadName("longer than 255 bytes"));
     }
     Ok(())
 }
@@ -112,16 +112,16 @@ fn end_label(out: &mut [u8], at: usize) -> Result<(), Fault> {
             *octet = length;
             Ok(())
         }
-        _ => Err(Fault::BadName("it has a label longer than 63 octets")),
+        _ => Err(Fault::BadName("it has a label longer than 63 bytes")),
     }
 }
 
 /// Appends the labels of a name that is not in ASCII, as resolvers ask for it;
 /// tells whether it has a root.
 fn internationalized(text: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
-    let text = str::from_utf8(text).map_err(|_| Fault::BadName("it is not in UTF-8"))?;
+    let text = str::from_utf8(text).map_err(|_| Fault::BadName("it is not valid UTF-8"))?;
     let name = Name::from_ascii_or_idn(text)
-        .map_err(|_| Fault::BadName("it is no internationalized name"))?;
+        .map_err(|_| Fault::BadName("it is not a valid internationalized name"))?;
     let labels = name
         .as_wire()
         .split_last()
@@ -149,7 +149,7 @@ mod tests {
             ("bücher", Ok(b"\x0dxn--bcher-kva\x01o\0")),
             ("a..b", Err("empty label")),
             (".a", Err("empty label")),
-            ("", Err("there is none")),
+            ("", Err("the name is empty")),
             (r"\25", Err("backslash")),
             (r"\256", Err("backslash")),
             (&long, Err("63")),

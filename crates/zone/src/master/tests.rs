@@ -58,7 +58,10 @@ fn a_forgotten_final_dot_is_a_warning() {
         ("myexample.org TXT example.org", 0),
     ] {
         let warnings = read(&format!("{ZONE}{line}\n")).unwrap().warnings;
-        let told = |it: &&Warning| it.to_string().starts_with("db:5: a name ends in");
+        let told = |it: &&Warning| {
+            it.to_string()
+                .starts_with("db:5: this name expands to one that ends in")
+        };
         assert_eq!(warnings.iter().filter(told).count(), count, "{line}");
     }
 }
@@ -143,20 +146,24 @@ fn a_mistake_is_told_with_its_place_and_a_remedy() {
         (
             "www A 192.0.2.1 192.0.2.2",
             (5, 17),
-            "more than this type of record has",
+            "after the end of the record",
         ),
         (
             "www MX mail",
             (5, 8),
             "expected a number up to 65535, found 'mail'",
         ),
-        ("www MX 10", (5, 8), "ends before a domain name"),
+        (
+            "www MX 10",
+            (5, 8),
+            "expected a domain name, but the record ends",
+        ),
         (
             "www CNAMEE a",
             (5, 5),
-            "expected a type of record such as A or CNAME, found 'CNAMEE'",
+            "expected a record type such as A or CNAME, found 'CNAMEE'",
         ),
-        ("www", (5, 1), "expected a type of record"),
+        ("www", (5, 1), "expected a record type"),
         ("www CH TXT a", (5, 5), "only class IN"),
         ("www CNAME a..b", (5, 11), "empty label"),
         ("bücher..de A 192.0.2.1", (5, 1), "internationalized"),
@@ -174,18 +181,18 @@ fn a_mistake_is_told_with_its_place_and_a_remedy() {
             "expected a service parameter",
         ),
         ("www HTTPS 1 . port=1 port=2", (5, 22), "twice"),
-        ("www A \\# 3 c00002", (5, 12), "no data of type A"),
+        ("www A \\# 3 c00002", (5, 12), "invalid RDATA for type A"),
         (
             "www A \\# 4 c00002",
             (5, 12),
-            "should have 4 octets and has 3",
+            "declared as 4 bytes, but has 3",
         ),
-        ("www ANY a", (5, 5), "for messages"),
+        ("www ANY a", (5, 5), "not allowed in a zone"),
         ("www NULL 25", (5, 5), "NULL records have no text form"),
         ("www WKS 192.0.2.1 6 mail", (5, 21), "a port number"),
         ("$TLL 1h", (5, 1), "unknown directive '$TLL'"),
         ("$TTL soon", (5, 6), "expected a TTL such as 300 or 1h"),
-        ("$ORIGIN", (5, 1), "ends before a value"),
+        ("$ORIGIN", (5, 1), "expected a value, but the record ends"),
         ("$INCLUDE nothing", (5, 10), "there is no such file"),
         (
             "$GENERATE 3-1 a$ A 192.0.2.$",
@@ -205,7 +212,7 @@ fn a_mistake_is_told_with_its_place_and_a_remedy() {
         (
             "$GENERATE 1-4000000000 a.com. A 192.0.2.1",
             (5, 1),
-            "1000000 records at most",
+            "limited to 1000000 records",
         ),
     ] {
         // RFC 1035 §5.2: what is wrong in one place makes the whole file worthless.
@@ -378,11 +385,11 @@ fn what_is_left_out_is_told() {
     for (line, expected) in [
         (
             "www.example.com. A 192.0.2.1",
-            "db:5: www.example.com. is not within example.org.",
+            "db:5: www.example.com. is outside the zone example.org.",
         ),
         (
             "www CNAME ns",
-            "db:4: www.example.org. is an alias: its TXT record is left out",
+            "db:4: www.example.org. has a CNAME record, so its TXT record is ignored",
         ),
         (
             "a CNAME b\na CNAME c",
@@ -390,16 +397,19 @@ fn what_is_left_out_is_told() {
         ),
         (
             "ns 60 A 192.0.2.2",
-            "db:5: the A records of ns.example.org. have several TTLs",
+            "db:5: the A records of ns.example.org. have different TTLs",
         ),
-        ("@ CNAME a", "db:5: the apex example.org. is an alias"),
+        (
+            "@ CNAME a",
+            "db:5: the apex example.org. has a CNAME record",
+        ),
         (
             "a SOA a b 1 2 3 4 5",
-            "db:5: a.example.org. has a SOA record",
+            "db:5: a.example.org. has an SOA record",
         ),
         (
             "a 2147483648 A 192.0.2.1",
-            "db:5: a TTL is 2147483647 at most",
+            "db:5: the TTL exceeds 2147483647",
         ),
     ] {
         let loaded = read(&format!("{ZONE}{line}\n")).unwrap();

@@ -80,13 +80,13 @@ pub enum Broken {
     #[error("the primary answers {0}")]
     Refused(Rcode),
     /// What comes is no transfer of this zone.
-    #[error("the answer is no transfer of the zone: {0}")]
+    #[error("the response is not a valid transfer of the zone: {0}")]
     Malformed(&'static str),
     /// The zone is larger than any that is taken.
-    #[error("the zone has more than {MAX_RECORDS} records, or {MAX_OCTETS} octets")]
+    #[error("the zone has more than {MAX_RECORDS} records, or {MAX_OCTETS} bytes")]
     TooLarge,
     /// The changes are not about the copy that is there.
-    #[error("the changes do not fit the copy that is here")]
+    #[error("the incremental changes do not match the local copy")]
     Unfit,
     /// A record is not sound.
     #[error("{0}")]
@@ -123,7 +123,7 @@ impl Incoming {
             .filter(|record| record.section == Section::Answer)
             .peekable();
         if answers.peek().is_none() {
-            return Err(Broken::Malformed("a message without answers"));
+            return Err(Broken::Malformed("a message has no answer records"));
         }
         for record in answers {
             self.records += 1;
@@ -134,7 +134,7 @@ impl Incoming {
             let names = record.owner().zip(record.expanded_rdata());
             let (owner, rdata) = names.ok_or(Broken::Malformed("a name cannot be read"))?;
             if record.class != Class::IN {
-                return Err(Broken::Malformed("a record of another class"));
+                return Err(Broken::Malformed("a record has the wrong class"));
             }
             let record = ReplyRecord {
                 section: Section::Answer,
@@ -170,7 +170,11 @@ impl Incoming {
                         added: Vec::new(),
                     },
                 },
-                _ => return Err(Broken::Malformed("changes that were not asked for")),
+                _ => {
+                    return Err(Broken::Malformed(
+                        "it contains incremental changes that were not requested",
+                    ));
+                }
             },
             (State::Begun(soa), None) => State::Whole(vec![soa, record]),
             (State::Whole(mut records), None) => {
@@ -180,7 +184,7 @@ impl Incoming {
             (State::Whole(records), Some(serial)) => {
                 let first = records.first().and_then(|soa| serial_of(&soa.rdata));
                 if first != Some(serial) {
-                    return Err(Broken::Malformed("it ends with another SOA"));
+                    return Err(Broken::Malformed("it ends with a different SOA record"));
                 }
                 State::AllRecords(records)
             }
@@ -188,7 +192,7 @@ impl Incoming {
                 next_step(last, steps, step, record, serial)?
             }
             (State::AllRecords(_) | State::AllSteps(_), _) => {
-                return Err(Broken::Malformed("it goes on behind its end"));
+                return Err(Broken::Malformed("data follows the final SOA record"));
             }
         })
     }

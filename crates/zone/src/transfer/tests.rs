@@ -203,23 +203,29 @@ fn what_is_no_transfer_changes_nothing() {
     let address: (&[u8], Rtype, &[u8]) = (name, Rtype::A, &[192, 0, 2, 1]);
     let base = zone(1, "");
     for (answers, expected) in [
-        (&[][..], "without answers"),
+        (&[][..], "no answer records"),
         (&[address], "begin with the SOA"),
         (
             &[(b"\0", Rtype::SOA, &two[..]), soa(&two)],
             "begin with the SOA",
         ),
-        (&[soa(&two), address, soa(&three)], "another SOA"),
-        (&[soa(&two), address, soa(&two), address], "behind its end"),
+        (&[soa(&two), address, soa(&three)], "a different SOA"),
+        (
+            &[soa(&two), address, soa(&two), address],
+            "follows the final SOA",
+        ),
         (
             &[soa(&three), soa(&one), soa(&two), soa(&one)],
             "a change is missing",
         ),
         // The SOA of the copy is another one.
-        (&[soa(&two), soa(&one), soa(&two), soa(&two)], "do not fit"),
+        (
+            &[soa(&two), soa(&one), soa(&two), soa(&two)],
+            "do not match",
+        ),
         (
             &[soa(&two), (name, Rtype::A, &[1, 2, 3]), soa(&two)],
-            "no data of type A",
+            "invalid RDATA for type A",
         ),
         (&[soa(&two), (name, Rtype::AXFR, &[]), soa(&two)], "AXFR"),
     ] {

@@ -38,8 +38,8 @@ pub(super) fn endpoints(
     match (from_env, host) {
         (Some(endpoint), Some(host)) => Ok(vec![(Arc::from(host), endpoint)]),
         _ => {
-            let endpoint =
-                docker::Endpoint::parse(DEFAULT_ENDPOINT, None).context("the usual socket")?;
+            let endpoint = docker::Endpoint::parse(DEFAULT_ENDPOINT, None)
+                .context("the default Docker socket")?;
             Ok(vec![(Arc::from(DEFAULT_ENDPOINT), endpoint)])
         }
     }

@@ -111,7 +111,7 @@ fn a_bad_line_is_told_with_its_word_and_what_to_write() {
         (
             &b"192.168.7.12:8080 ha.lan"[..],
             "does not begin with an IP address: '192.168.7.12:8080' \
-             (write 192.168.7.12: there are no ports here)",
+             (write 192.168.7.12 without a port)",
         ),
         (
             b"192.168.7.20/24 nas.lan",
@@ -119,7 +119,7 @@ fn a_bad_line_is_told_with_its_word_and_what_to_write() {
         ),
         (
             b"192.168.7.016 tv.lan",
-            "'192.168.7.016' (write its numbers without zeros in front)",
+            "'192.168.7.016' (remove the leading zeros from the address)",
         ),
         (
             b"tv.lan 192.168.7.16",

@@ -66,7 +66,7 @@ impl Dialer {
         };
         let stream = handshake.run(stream).await?;
         if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
-            let cause = Cause::Http("upstream does not speak HTTP/2".into());
+            let cause = Cause::Http("upstream does not support HTTP/2".into());
             return Err(Fault::new(Step::Dial, cause));
         }
         Ok(stream)

@@ -71,12 +71,12 @@ impl Families {
             )?,
             hits: counter(
                 "coredns_dnssec_cache_hits_total",
-                "RRsets that were sent with kept signatures.",
+                "RRsets that were sent with cached signatures.",
                 "server",
             )?,
             misses: counter(
                 "coredns_dnssec_cache_misses_total",
-                "RRsets whose signatures a query lacked.",
+                "RRsets whose signatures were not in the cache.",
                 "server",
             )?,
             expiries: Expiries {
@@ -89,7 +89,7 @@ impl Families {
             },
             entries: gauge(
                 "coredns_dnssec_cache_entries",
-                "RRsets whose signatures are kept.",
+                "RRsets whose signatures are cached.",
                 &["server", "type"],
             )?,
         })
