@@ -125,7 +125,7 @@ fn what_clients_ask_for_is_told_over_the_socket_alone() -> anyhow::Result<()> {
     let (site, _) = start()?;
     let (status, body) = http::get(site.ports.health, "/api/v1/top")?;
     ensure!(
-        status == 403 && body.contains("only root"),
+        status == 403 && body.contains("only for root"),
         "{status} {body}"
     );
     Ok(())

@@ -211,7 +211,7 @@ fn names_are_flushed_by_the_api_as_well() -> anyhow::Result<()> {
     let path = "/api/v1/flush?name=www.example.net";
     let (status, body) = flush(path, &["X-Forwarded-For: 192.0.2.7"])?;
     ensure!(
-        status == 403 && body.contains("not through a proxy"),
+        status == 403 && body.contains("this request is not allowed through a proxy"),
         "{status} {body}"
     );
     let expected = r#"{"name":"www.example.net.","type":null,"below":false,"flushed":1}"#;

@@ -209,7 +209,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     let told = || {
         debian
             .log()
-            .contains("It is systemd-resolved")
+            .contains("is used by systemd-resolved")
             .then_some(())
     };
     wait_for(told).with_context(|| debian.log())?;

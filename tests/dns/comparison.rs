@@ -340,8 +340,8 @@ impl Way {
     }
 
     /// What this server has to say where the resolver says `theirs`; `ours` is
-    /// looked at for what it may say besides (docs/reference/directives/forward.md, "What is not as
-    /// the upstream says it").
+    /// looked at for what it may say besides (docs/reference/directives/forward.md, "Changes to
+    /// responses").
     fn expected(&self, case: &Case, theirs: &Reading, ours: &Reading) -> Reading {
         let mut expected = theirs.clone();
         let [_, authority, additional] = &mut expected.sections;

@@ -132,19 +132,20 @@ fn explain_and_records_name_the_service() -> anyhow::Result<()> {
         (
             "app",
             "known",
-            "app.example.org is 192.168.16.61. Service app in the swarm of this host says so.",
+            "app.example.org is 192.168.16.61. The answer comes from service app in the swarm of \
+             this host.",
         ),
         (
             "idle",
             "stopped",
-            "Nobody here knows idle.example.org. Service idle has it, and none of its tasks runs. \
-             Clients get NXDOMAIN. -> docker service ps idle tells why.",
+            "idle.example.org is not a local name. Service idle has this name, but none of its \
+             tasks is running. Clients get NXDOMAIN. -> Run docker service ps idle to see why.",
         ),
         (
             "slip",
             "wrong_label",
-            "Nobody here knows slip.example.org. Service slip has it in coredns.name, a label \
-             that is not read. Clients get NXDOMAIN. -> Give it the label \
+            "slip.example.org is not a local name. Service slip has this name in coredns.name, a \
+             label that is not read. Clients get NXDOMAIN. -> Add the label \
              coredns.host.name=slip.example.org.",
         ),
     ] {

@@ -215,7 +215,7 @@ fn check_says_which_clients_will_refuse_a_certificate() -> anyhow::Result<()> {
             &[NAME],
             Validity::Current,
             "designated other.example",
-            "no certificate is for other.example",
+            "no certificate covers other.example",
         ),
         (
             &[NAME],

@@ -54,7 +54,7 @@ fn whoever_asks_at_the_wrong_address_is_told_where_it_is_from() -> anyhow::Resul
         ),
         (
             &["members", "-conf", "other"],
-            format!("{source} other: give the address that the server has"),
+            format!("{source} other: pass the server's address"),
         ),
     ] {
         let ended = run(arguments, &files)?;

@@ -48,7 +48,7 @@ fn every_property_is_served_from_both_forms_without_a_warning() -> anyhow::Resul
 fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
     for (line, place, remedy, code) in [
         ("resources Ingres", "3:11", "did you mean 'Ingress'", 1),
-        ("resources VirtualServer", "3:11", "is not read", 0),
+        ("resources VirtualServer", "3:11", "is not supported", 0),
         ("ttl -1", "3:5", "2147483647", 1),
         ("apex", "3:1", "write 'apex NAME'", 1),
         ("labels a=(", "3:8", "k in (a,b)", 1),

@@ -18,7 +18,10 @@ fn a_name_is_told_with_its_object() -> anyhow::Result<()> {
         let server = Server::ready(&api, &directive("").replace("example.org", zone))?;
         server.tells(
             "explain a.example.org",
-            &["is 192.0.2.1", "Ingress prod/a (test) says so"],
+            &[
+                "is 192.0.2.1",
+                "The answer comes from Ingress prod/a (test)",
+            ],
         )?;
         server.tells("records", &["a.example.org", "Ingress prod/a"])?;
         let json = |path: &str| -> anyhow::Result<Value> {
@@ -37,12 +40,16 @@ fn a_name_is_told_with_its_object() -> anyhow::Result<()> {
         api.delete(&object("Ingress", "a"));
         server.tells(
             "explain a.example.org",
-            &["Ingress prod/a (test) had it until"],
+            &["Ingress prod/a (test) had this name until"],
         )?;
         api.fail("*", Fault::Status(500));
         server.tells(
             "explain new.example.org",
-            &["Kubernetes (test) is away", "status 500", "kubectl get"],
+            &[
+                "Kubernetes (test) is unreachable",
+                "status 500",
+                "kubectl get",
+            ],
         )?;
     }
     Ok(())
@@ -75,7 +82,7 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
     }
     server.tells(
         "explain e.example.org TXT",
-        &["The zone example.org", "text"],
+        &["the zone example.org", "text"],
     )?;
     server.tells(
         "status",
@@ -94,11 +101,14 @@ fn addresses_that_are_only_held_are_told_with_the_time() -> anyhow::Result<()> {
         &[
             "is 192.0.2.1",
             "Ingress prod/a (test) has lost its addresses",
-            "min more",
+            "keeps the last ones for another",
         ],
     )?;
     api.put(&ingress("a", "a.example.org", A1));
-    server.tells("explain a.example.org", &["Ingress prod/a (test) says so"])?;
+    server.tells(
+        "explain a.example.org",
+        &["The answer comes from Ingress prod/a (test)"],
+    )?;
     Ok(())
 }
 
@@ -107,7 +117,7 @@ fn a_service_for_the_cluster_alone_is_told_as_that() -> anyhow::Result<()> {
     let (_api, server) = start("", &[service("cip", "").with("spec.type", "ClusterIP")])?;
     server.tells(
         "explain cip.prod.example.org",
-        &["Service prod/cip (test) has it", "not a LoadBalancer"],
+        &["Service prod/cip (test) has this name", "not a LoadBalancer"],
     )?;
     Ok(())
 }

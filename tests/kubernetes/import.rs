@@ -163,6 +163,8 @@ fn helm_values_and_manifests_give_a_valid_corefile_without_their_secrets() -> an
             ensure!(has_line(&imported, line.trim()), "{line}: {imported:?}");
         }
         ensure!(imported.stderr.contains(note), "{imported:?}");
+        let contradicts = |line: &str| line.contains("Not needed") && line.contains("secret");
+        ensure!(!imported.stderr.lines().any(contradicts), "{imported:?}");
         ensure!(!has_line(&imported, "dry_run"), "{imported:?}");
         check(&imported)?;
     }

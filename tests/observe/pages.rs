@@ -87,14 +87,14 @@ fn the_pages_say_what_the_api_says() -> anyhow::Result<()> {
         let (status, page) = http::get(port, path)?;
         ensure!(status == 200, "{path}: {status} {page}");
         // Names may be broken behind each dot.
-        Ok(page.replace("<wbr>", ""))
+        Ok(page.replace("<wbr></span>", "").replace("<wbr>", ""))
     };
     let home = page("/")?;
     for text in [
         "All is well.",
         "2 names from 1 file.",
         ">first.example.org<",
-        "Nobody",
+        "No queries in the last minute",
     ] {
         ensure!(home.contains(text), "no {text}: {home}");
     }
@@ -104,13 +104,13 @@ fn the_pages_say_what_the_api_says() -> anyhow::Result<()> {
             .client()
             .query(&name, hickory_proto::rr::RecordType::A)?;
     }
-    let counted = |page: &String| page.contains("100 %</b> known here");
+    let counted = |page: &String| page.contains("100 %</b> local");
     let counted = wait_for(|| page("/").ok().filter(counted));
     ensure!(counted.is_some(), "questions are not counted");
     let explained = page("/explain?name=first.example.org")?;
     for text in [
         "first.example.org is 192.0.2.1.",
-        "Line 1 of hosts.txt says so.",
+        "The answer comes from line 1 of hosts.txt.",
         "Corefile:5",
     ] {
         ensure!(explained.contains(text), "no {text}: {explained}");
@@ -144,7 +144,7 @@ fn blocks_without_prometheus_are_counted_and_not_exported() -> anyhow::Result<()
     let counted = wait_for(|| {
         site.ports.asked("www.example.net")?;
         let (_, page) = http::get(site.ports.health, "/").ok()?;
-        page.contains("100 %</b> known here").then_some(())
+        page.contains("100 %</b> local").then_some(())
     });
     counted.context("questions are not counted")?;
     ensure!(site.metric("coredns_dns_requests_total")? == 0.0);

@@ -95,7 +95,10 @@ fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyho
         await_told(
             site,
             "explain www.example.org",
-            &["The pool www.example.org says so", "connection refused"],
+            &[
+                "The answer comes from the pool www.example.org",
+                "connection refused",
+            ],
         )?;
         ensure!(
             await_told(
@@ -120,7 +123,11 @@ fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyho
                 == 5
         );
         await_told(site, "status", &["No target of www.example.org is up."])?;
-        await_told(site, "explain www.example.org", &["so all_down decides"])?;
+        await_told(
+            site,
+            "explain www.example.org",
+            &["so its all_down setting applies"],
+        )?;
         ensure!(site.metric("portolan_pool_all_down")? == 1.0);
         ensure_described(site, "/records")?;
         ensure_rcode(

@@ -49,7 +49,7 @@ fn the_failing_check_of_an_only_container_is_told_with_its_cause() -> anyhow::Re
     }
     super::site::ensure_described(&site, "/pools")?;
     service.respond("200 OK", "");
-    await_told(&site, "pools", &["no 'pool'"]).map(drop)
+    await_told(&site, "pools", &["No pools"]).map(drop)
 }
 
 #[test]

@@ -144,7 +144,7 @@ fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
         await_told(
             &site,
             &format!("explain {name}.example.org"),
-            &["public address, which is not known"],
+            &["public address, which is unknown"],
         )?;
     }
     await_told(

@@ -111,8 +111,8 @@ fn allowed_zones_lift_the_refusal_and_exclude_other_names() -> anyhow::Result<()
         site.ports.health,
         "name=app.lan",
         "not_allowed",
-        "Nobody here knows app.lan. Container app has it, and app.lan is left out because it is \
-         outside label_allowed_zones. Clients get NXDOMAIN. -> Add its zone to \
+        "app.lan is not a local name. Container app has this name, but app.lan is left out \
+         because it is outside label_allowed_zones. Clients get NXDOMAIN. -> Add its zone to \
          label_allowed_zones in docker-cluster, or remove the name. It may come from a label of \
          the image.",
     )?;

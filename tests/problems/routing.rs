@@ -107,7 +107,10 @@ fn a_label_outside_its_block_is_a_problem_until_the_zone_is_added() -> anyhow::R
         explained["cause"] == "no_block" && explained["remedy"] == remedy,
         "{explained:#}"
     );
-    ensure!(!explained.to_string().contains("is asked"), "{explained:#}");
+    ensure!(
+        !explained.to_string().contains("the query goes to"),
+        "{explained:#}"
+    );
 
     site.rewrite(&format!(
         "{}.:@dns {{\nbind 127.0.0.1\nwhoami\n}}\n",

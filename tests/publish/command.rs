@@ -51,7 +51,7 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
     let listed = wait_for(|| listed().filter(|said| said.contains("hand.example.org.  manual")));
     let listed = listed.with_context(|| format!("{:?}", run(&["publish"])))?;
     for wanted in [
-        "rfc2136 in example.org.: 12 of 13 names left alone",
+        "rfc2136 in example.org.: 12 of 13 names not published",
         "n0.example.org.  published",
         "n1.example.org.  held",
         "11 of our 12 RRsets",

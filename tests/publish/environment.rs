@@ -126,7 +126,7 @@ fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
         (
             "EXTERNAL_DNS_RFC2136_TSIG_SECRET",
             "secret!",
-            "is not in base 64",
+            "is not valid base64",
         ),
         (
             "EXTERNAL_DNS_RFC2136_ZONE",

@@ -34,7 +34,7 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
     ensure!(mock.values("gandi", "home")? == "A 198.51.100.1");
     ensure!(mock.values("webhook", "home")? == "A 203.0.113.1");
     let said = take_over(&publisher, &["home.example.org"], 0)?.stdout;
-    ensure!(said.matches("publishes it.").count() == 3, "{said}");
+    ensure!(said.matches("publishes this name.").count() == 3, "{said}");
     for account in PROVIDERS {
         ensure!(mock.values(account, "home")? == "A 198.51.100.1");
         ensure!(mock.control(account, "damage")?.is_empty(), "{account}");
@@ -45,7 +45,10 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
     );
 
     let said = take_over(&publisher, &["typo.example.org"], 1)?.stderr;
-    ensure!(said.contains("no publisher is asked to publish"), "{said}");
+    ensure!(
+        said.contains("no publisher is configured to publish"),
+        "{said}"
+    );
     let said = take_over(&publisher, &["a..b"], 1)?.stderr;
     ensure!(said.contains("is not a name"), "{said}");
 

@@ -205,7 +205,7 @@ impl Admin {
         let health = HealthMetrics::register(registry).map_err(BindError::Metrics)?;
         let waiting_count = IntGauge::new(
             "portolan_admin_endpoints_waiting",
-            "Admin endpoints whose port another program has.",
+            "Admin endpoints whose port is in use by another program.",
         );
         let waiting_count = waiting_count.map_err(BindError::Metrics)?;
         let registered = registry.register(Box::new(waiting_count.clone()));

@@ -139,18 +139,18 @@ pub(super) const CASES: &[Case] = &[
             numbered(17, "a passphrase @\n"),
         )
     }),
-    ("records of a zone", "1000000 records at most", || {
+    ("records of a zone", "limited to 1000000 records", || {
         zone("$GENERATE 1-1000000 h$ A 192.0.2.1")
     }),
     (
         "size of the files of a zone, with what `$GENERATE` makes",
-        "256 MiB at most",
+        "limited to 256 MiB",
         || zone(&format!("$GENERATE 1-100000 h$ TXT {}", "x".repeat(50_000))),
     ),
-    ("files of a zone", "1000 files at most", || {
+    ("files of a zone", "limited to 1000 files", || {
         zone(&"$INCLUDE empty\n".repeat(1000))
     }),
-    ("nesting of `$INCLUDE`", "7 deep at most", || {
+    ("nesting of `$INCLUDE`", "more than 7 levels deep", || {
         zone("$INCLUDE data")
     }),
 ];

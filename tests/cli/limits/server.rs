@@ -63,7 +63,7 @@ pub(super) const CASES: &[Case] = &[
     ),
     (
         "size of an RRset of a zone",
-        "than a message has room for",
+        "than fit in a DNS message",
         || zone("$GENERATE 1-3000 many AAAA 2001:db8::$"),
     ),
     ("nodes of a YAML file", "more than 262144 nodes", || {

@@ -80,7 +80,7 @@ fn what_cannot_be_signed_is_refused_with_its_place() -> anyhow::Result<()> {
         &key.stem,
         ZONE,
         false,
-        "signs no zone www.",
+        "does not sign the zone www.",
     )?;
     fs::set_permissions(
         format!("{}.private", key.stem),

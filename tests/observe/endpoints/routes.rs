@@ -109,7 +109,7 @@ fn answers_are_what_programs_of_others_read() -> anyhow::Result<()> {
             &[],
             400,
             TEXT,
-            "which name? Say name=NAME; with below=true, . is all names\n",
+            "the name is missing: pass name=NAME, or name=. with below=true for all names\n",
         ),
         (
             "POST",

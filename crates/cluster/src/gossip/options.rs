@@ -37,7 +37,7 @@ const ENCRYPTION: usize = 6 + 12 + 16;
 ///
 /// Both the wait for the first probe of a dead member and the time after which
 /// a suspect is taken for dead are multiples of it. What that comes to is in
-/// docs/guides/cluster.md; a test below holds it.
+/// docs/internals/cluster-protocol.md; a test below holds it.
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// When a probe that was not answered goes by way of other members and over a

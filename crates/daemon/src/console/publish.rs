@@ -25,7 +25,7 @@ impl Console {
         if items.is_empty() {
             let which = only.map(|it| format!(" called {it:?}")).unwrap_or_default();
             let detail = format!(
-                "no publisher{which} is configured to publish {name}; portolan publish lists the names"
+                "no publisher{which} is configured to publish {name} (see 'portolan publish')"
             );
             return Err(Fault::of("name", detail));
         }
