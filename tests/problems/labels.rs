@@ -145,7 +145,7 @@ fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()
 fn await_left_out(site: &Site, name: &str, label: &str) -> anyhow::Result<()> {
     eventually(|| {
         let explanation = told(site, &format!("explain?name={name}"))?;
-        let clause = format!("{label} is left out because");
+        let clause = format!("{label} is rejected because");
         let is_told = explanation.to_string().contains(&clause);
         ensure!(
             explanation["cause"] == "not_allowed" && is_told,

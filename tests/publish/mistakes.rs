@@ -105,7 +105,7 @@ fn a_mistake_in_key_clock_right_or_zone_is_named() -> anyhow::Result<()> {
                     .env("FAKETIME", "-1h")
                     .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
             };
-            check(&good, own, &late, refused("seconds ahead of ours"))?;
+            check(&good, own, &late, refused("seconds ahead of this host"))?;
         }
         let after = peer.records()?;
         ensure!(after == before, "{kind:?}: {after:#?}");

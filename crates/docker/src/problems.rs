@@ -222,7 +222,7 @@ fn flagged_name(kind: model::Kind, owner: &str, flagged: &Flagged) -> Problem {
     let problem = if let Some((cause, remedy)) = flagged.verdict.refusal() {
         let title = format!("The {owner} is not allowed the name {name}.");
         new(NAME_NOT_ALLOWED, subject, title)
-            .with_detail(format!("The name is left out because {cause}."))
+            .with_detail(format!("The name is rejected because {cause}."))
             .with_remedy(remedy)
     } else {
         let effect = match flagged.verdict {

@@ -63,7 +63,7 @@ impl Families {
             )?,
             left_out: gauge(
                 "portolan_kubernetes_left_out",
-                "Objects of which a name or a target is left out.",
+                "Objects that are ignored, wholly or in part.",
                 &["cluster", "kind", "reason"],
             )?,
             last_sync: gauge(

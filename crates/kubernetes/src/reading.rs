@@ -227,7 +227,7 @@ impl Reading<'_> {
 
     /// Notes that there are more names than an object may have.
     fn too_many(&mut self) {
-        let why = format!("names beyond the first {MAX_NAMES} are left out");
+        let why = format!("names beyond the first {MAX_NAMES} are ignored");
         self.note(Omission::new(Reason::BadName, why, "Split the object."));
     }
 

@@ -193,8 +193,8 @@ impl Failure {
 /// How far a clock is off, in seconds.
 fn apart(seconds: Option<i64>) -> String {
     match seconds {
-        Some(ahead @ 1..) => format!("{ahead} seconds ahead of ours"),
-        Some(behind) => format!("{} seconds behind ours", behind.unsigned_abs()),
-        None => "more than 5 minutes from ours".to_owned(),
+        Some(ahead @ 1..) => format!("{ahead} seconds ahead of this host's"),
+        Some(behind) => format!("{} seconds behind this host's", behind.unsigned_abs()),
+        None => "more than 5 minutes from this host's".to_owned(),
     }
 }

@@ -59,7 +59,7 @@ pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
             return answer;
         }
     }
-    Err(io::Error::other("not a STUN response"))
+    Err(io::Error::other("no valid STUN response"))
 }
 
 // === impl Request ===

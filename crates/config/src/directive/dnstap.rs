@@ -72,7 +72,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 
 /// What it does.
 pub(crate) fn note(dnstap: &Dnstap) -> String {
-    format!("tells {}", dnstap.endpoint)
+    format!("logs queries to {}", dnstap.endpoint)
 }
 
 // === impl DnstapEndpoint ===

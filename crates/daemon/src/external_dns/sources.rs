@@ -93,7 +93,7 @@ fn kinds(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<Vec<&'static st
     for source in flags.take_all("source")? {
         match SOURCES.iter().find(|(name, _)| *name == source) {
             Some(("crd", _)) if !is_dns_endpoint => draft.note(
-                "--source=crd is left out: only DNSEndpoint of externaldns.k8s.io/v1alpha1 is read.",
+                "--source=crd is ignored: only DNSEndpoint of externaldns.k8s.io/v1alpha1 is read.",
             ),
             Some((_, kind)) => kinds.push(*kind),
             None => draft.note(format!(

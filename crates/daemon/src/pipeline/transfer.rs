@@ -52,7 +52,7 @@ impl TransferParts {
             )?,
             notifies: counter(
                 "portolan_notifies_total",
-                "NOTIFY notifications, by direction and result.",
+                "Zone change notifications (NOTIFY), by direction and result.",
                 &["direction", "result"],
             )?,
             journals: Mutex::default(),

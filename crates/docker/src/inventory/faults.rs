@@ -120,7 +120,7 @@ impl Offender {
         let mut covering = self.faults.flagged.iter().filter(|it| it.covers(name));
         let reason = covering.find_map(|flagged| {
             let (cause, remedy) = flagged.verdict.refusal()?;
-            let why = format!("{} is left out because {cause}", flagged.text());
+            let why = format!("{} is rejected because {cause}", flagged.text());
             Some(Reason::NotAllowed { why, remedy })
         })?;
         Some(Witness {

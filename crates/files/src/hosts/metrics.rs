@@ -69,7 +69,7 @@ impl Families {
         let bad_lines = IntGaugeVec::new(
             Opts::new(
                 "portolan_hosts_bad_lines",
-                "Lines of a hosts file that were left out, wholly or in part.",
+                "Lines of a hosts file that were ignored, wholly or in part.",
             ),
             &["hostsfile"],
         )?;

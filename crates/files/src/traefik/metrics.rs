@@ -61,7 +61,7 @@ impl Families {
             )?,
             bad_routers: IntGauge::new(
                 "portolan_traefik_externals_bad_routers",
-                "Routers of Traefik's files that were left out, wholly or in part.",
+                "Traefik routers that are ignored, wholly or in part.",
             )?,
             reloads: IntCounter::new(
                 "coredns_traefik_externals_reloads_total",

@@ -64,7 +64,7 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
                 _ => return Err(wrong("a key needs an algorithm and a secret")),
             }
         }
-        let secret = secret.ok_or_else(|| wrong("the secret is not valid base64"))?;
+        let secret = secret.ok_or_else(|| wrong("the secret is missing or not base64"))?;
         keys.push(Key::new(name, algorithm, &secret));
     }
     if keys.is_empty() {

@@ -30,7 +30,7 @@ pub(super) fn cannot_sign(apex: &Name, error: SignError, key: Option<&InactiveKe
     let cause = key.map_or_else(String::new, |key| format!("; {}", key.cause));
     unsigned(apex)
         .with_detail(format!(
-            "Resolvers that ask for signatures get SERVFAIL, because {error}{cause}."
+            "Resolvers that request signatures get SERVFAIL, because {error}{cause}."
         ))
         .with_remedy(remedy)
 }
