@@ -40,7 +40,7 @@ impl Sink {
         };
         let message = format!(
             "the configuration expands to more than {excess}, counting imports and variables: \
-             import less"
+             import fewer or smaller files"
         );
         self.stop(ConfigError::parsing(at, message));
         false

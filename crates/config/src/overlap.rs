@@ -185,5 +185,5 @@ fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: 
 }
 
 /// What is said of a view that takes every query, where another block does so as well.
-const NO_CONDITION: &str = "'expr' is missing: without it the view matches every query, as another block for the same \
-     zone does; write 'expr CONDITION' into its braces";
+const NO_CONDITION: &str = "'expr' is missing: without it the view matches every query, and another block for the same \
+     zone also matches every query; write 'expr CONDITION' into its braces";

@@ -65,7 +65,7 @@ pub struct Publishing {
 }
 
 /// What to do about names that are contested.
-const OWN_OWNER: &str = "Give each server that publishes there its own owner.";
+const OWN_OWNER: &str = "Give each server that publishes to this zone its own owner.";
 
 // === impl Fate ===
 

@@ -63,7 +63,7 @@ impl ZoneFacts {
                 (format!("no key is active; {cause}"), remedy.as_str())
             }
             SigningFault::Clock => (
-                "the clock is earlier than the build of this program".to_owned(),
+                "this host's clock is earlier than the build date of this program".to_owned(),
                 "Set the clock of this host.",
             ),
         };

@@ -311,20 +311,20 @@ impl Families {
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {
             names: IntGauge::new("portolan_table_names", "Names in the record table.")?,
-            rows: IntGauge::new("portolan_table_rows", "Rows that the sources provide.")?,
+            rows: IntGauge::new("portolan_table_rows", "Records that the sources provide.")?,
             hidden: IntGauge::new(
                 "portolan_table_hidden_rows",
-                "Rows that conflict with others or exceed the size limit of an RRset.",
+                "Records that conflict with others or exceed the size limit of an RRset.",
             )?,
             changes: IntCounter::new(
                 "portolan_table_changes_total",
-                "Changes of sources that were applied.",
+                "Updates from sources that were applied to the record table.",
             )?,
             swaps: IntCounter::new("portolan_table_swaps_total", "Snapshots published.")?,
             build: Histogram::with_opts(
                 HistogramOpts::new(
                     "portolan_table_build_seconds",
-                    "Time to build and publish a snapshot.",
+                    "Time to build and publish a snapshot of the record table.",
                 )
                 .buckets(prometheus::exponential_buckets(0.000_01, 4.0, 10)?),
             )?,

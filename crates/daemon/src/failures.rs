@@ -54,7 +54,7 @@ fn overloaded(rejected: u64) -> Option<Problem> {
             "Too many queries are waiting for upstreams.",
         )
         .with_detail(format!(
-            "{rejected} were answered with SERVFAIL in the last minute."
+            "{rejected} queries were answered with SERVFAIL in the last minute."
         ))
         .with_remedy("Run portolan top to see which upstream is slow and what is queried.")
         .with_plugin("forward")

@@ -106,7 +106,7 @@ async fn cycles(config: &Config, args: &PublishArgs, metrics: &Metrics) -> anyho
         }
     }
     let worst =
-        worst.context("the configuration has no 'publish': name the right one with --conf")?;
+        worst.context("the configuration has no 'publish': name the right file with --conf")?;
     if let Some(name) = unwanted.first() {
         bail!("no publisher is configured to publish {name}: check --take-over and --publisher");
     }
@@ -140,7 +140,8 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
             drop(handle.is_ready().wait_for(|is| *is).await);
             ensure!(
                 *handle.is_complete().borrow(),
-                "Kubernetes has not listed every kind of 'resources': see the log for the cause"
+                "Kubernetes has not listed every kind of object that 'resources' names: see the \
+                 log for the cause"
             );
         }
         let loaded = tokio::time::timeout(PATIENCE, source.loaded()).await;
@@ -150,7 +151,7 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
             ensure!(
                 loaded.is_ok() && matches!(listed, Ok(Ok(_))),
                 "the container engine has not listed its containers: check 'docker_socket'; with \
-                 'swarm', it has to list services, tasks and nodes too"
+                 'swarm', the engine has to list services, tasks and nodes too"
             );
         }
         sources.push(source);
@@ -162,7 +163,7 @@ async fn wishes(block: &ServerBlock, parts: &mut Parts) -> anyhow::Result<Wishes
         let gathered = tokio::time::timeout(RETRY, is_gathered.wait_for(|is| *is)).await;
         gathered.context(
             "a file is missing or cannot be read, or its names have no address: stopping, because \
-             its records would be deleted",
+             the records published from that file would be deleted",
         )??;
     }
     let wishes = lead(&sources).and_then(Source::wishes).cloned();

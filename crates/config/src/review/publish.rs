@@ -70,9 +70,9 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
         if block.docker_cluster.is_some() || block.has_publish_only() {
             continue;
         }
-        let message = "there is nothing to publish: by default only container names are \
-                       published, and this block has no 'docker-cluster'; names from files need \
-                       'names all', and those of 'k8s_gateway' need 'names all' or 'publish_only'";
+        let message = "there is nothing to publish: by default only container names are published, and this \
+             block has no 'docker-cluster'; names from files need 'names all', and names from \
+             'k8s_gateway' need 'names all' or 'publish_only'";
         sink.error(ConfigError::plugin("publish", &publish.position, message));
     }
 }

@@ -11,10 +11,10 @@ pub(super) const BIND_FAILED: Kind = Kind::warning("bind_failed");
 /// The host does not have an address, which is normal on a keepalived standby.
 pub(super) fn address_missing(target: &str, title: String, bind: &Position) -> Problem {
     Problem::new(ADDRESS_MISSING, target, title)
-        .with_detail("Queries are answered there as soon as that changes.")
+        .with_detail("The server answers queries there as soon as the address is available.")
         .with_remedy(format!(
-            "Nothing needs to be done on a standby host. Otherwise compare the bind at {bind} \
-             with `ip -brief address`."
+            "Nothing needs to be done on a standby host. Otherwise compare the bind directive at \
+             {bind} with `ip -brief address`."
         ))
         .with_plugin("bind")
 }
@@ -26,21 +26,22 @@ pub(super) fn interface_missing(name: &str, bind: &Position) -> Problem {
         name,
         format!("This host has no interface {name:?}."),
     )
-    .with_detail("Queries are answered there as soon as it exists and has an address.")
+    .with_detail("Queries are answered on the interface as soon as it exists and has an address.")
     .with_remedy(format!(
-        "Start what creates the interface, or compare the bind at {bind} with `ip -brief link`."
+        "Start the service that creates the interface, or compare the bind directive at {bind} \
+         with `ip -brief link`."
     ))
     .with_plugin("bind")
 }
 
 /// A server block has none of its addresses.
 pub(super) fn no_listener(missing: &[String], bind: &Position) -> Problem {
-    let title = format!("No client can reach the server block with the bind at {bind}.");
+    let title = format!("No client can reach the server block with the bind directive at {bind}.");
     Problem::new(NO_LISTENER, bind.to_string(), title)
         .with_detail(format!("It waits for {}.", missing.join(", ")))
         .with_remedy(
-            "Compare bind with `ip -brief address`. On a keepalived standby, add an address that \
-             the host always has, such as 127.0.0.1.",
+            "Compare the bind directive with `ip -brief address`. On a keepalived standby, add an \
+             address that the host always has, such as 127.0.0.1.",
         )
         .with_plugin("bind")
 }

@@ -74,6 +74,6 @@ fn unverifiable(designated: &Designated, certificates: &[Arc<Certificate>]) -> O
     let lacking = addresses.iter().find(|it| !named.has_address(**it))?;
     Some(format!(
         "the certificate for {name} lacks the address {lacking}: iOS, macOS, Windows and Firefox \
-         cannot discover the server there, and have to be given its name"
+         cannot discover the server at that address, and have to be given its name"
     ))
 }

@@ -452,7 +452,8 @@ impl Gathering<'_> {
             Reason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => Suspicion::LeftOut {
                 cause: "wrong_label",
                 why: "its VIRTUAL_HOST is a label".to_owned(),
-                remedy: "Make it an environment variable, which names_of nginx-proxy reads.",
+                remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
+                         reads.",
             },
             Reason::WrongLabel(label, right) if label.starts_with("external-dns.io/hostname") => {
                 Suspicion::OnlyPublished {

@@ -38,7 +38,8 @@ pub(crate) fn check(block: &ServerBlock) -> Vec<Finding> {
     for zone in keys.iter().map(|key| key.owner()) {
         if entry_keys(zone, &keys, now()).is_empty() {
             doubts.push(format!(
-                "no key of {zone} is active: run 'dnssec-settime -A now -I none -D none' on one"
+                "no key of {zone} is active: run 'dnssec-settime -A now -I none -D none' on one \
+                 of the keys"
             ));
         }
     }

@@ -31,7 +31,8 @@ pub(crate) fn ds(options: &Options, zone: &str) -> anyhow::Result<String> {
         let keys = entry_keys(&apex, &keys, now());
         ensure!(
             !keys.is_empty(),
-            "no key of {apex} is active: 'dnssec-settime -p all KEY' shows their times"
+            "no key of {apex} is active: 'dnssec-settime -p all KEY' shows the activation times \
+             of a key"
         );
         lines.extend(keys.iter().map(|key| key.ds_line(&apex)));
     }

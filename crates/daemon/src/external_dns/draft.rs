@@ -49,7 +49,8 @@ impl Draft {
     /// Reports a field that refers to settings in the cluster.
     pub(super) fn hold_for_unread(&mut self, field: &str) {
         self.hold(format!(
-            "{field} is not read. If it sets filters, add their flags after the name of the file."
+            "{field} is not read. If it sets filters, repeat the import with those filters as \
+             flags after the file name."
         ));
     }
 

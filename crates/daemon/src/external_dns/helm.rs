@@ -121,8 +121,8 @@ fn add_defaults(
     {
         flags.add("cloudflare-proxied", None);
         draft.note(
-            "The value 'cloudflare' belongs to Bitnami's chart, which proxies by default. Remove \
-             'proxied' if you use the official chart.",
+            "The Helm value 'cloudflare' belongs to Bitnami's chart, which turns on Cloudflare's \
+             proxy by default. Remove 'proxied' if you use the official chart.",
         );
     }
     Ok(())
@@ -167,7 +167,8 @@ fn report_other_values(values: Node<'_>, draft: &mut Draft) -> anyhow::Result<()
             .any(|part| lower.contains(part) && !lower.starts_with("priority"))
         {
             draft.hold(format!(
-                "The Helm value {key} is not known, and may limit the names."
+                "The Helm value {key} is not known. It may be a filter that limits which names \
+                 are published."
             ));
         } else {
             others.push(key);

@@ -40,7 +40,7 @@ const UNSUPPORTED: [(&str, &str); 14] = [
     ),
     (
         "publish-host-ip",
-        "Headless Services have the addresses of their pods.",
+        "Headless Services resolve to the addresses of their pods.",
     ),
     (
         "always-publish-not-ready-addresses",
@@ -48,7 +48,7 @@ const UNSUPPORTED: [(&str, &str); 14] = [
     ),
     (
         "resolve-service-load-balancer-hostname",
-        "Such Services get a CNAME record.",
+        "A Service whose load balancer has a host name gets a CNAME record.",
     ),
     (
         "nat64-networks",
@@ -68,7 +68,7 @@ const UNSUPPORTED: [(&str, &str); 14] = [
     ),
     (
         "tls-client-cert",
-        "The server has to accept a TSIG key instead.",
+        "The DNS server that receives the updates has to accept a TSIG key instead.",
     ),
     (
         "metrics-address",
@@ -137,7 +137,7 @@ pub(super) fn report(mut flags: Flags, draft: &mut Draft) {
         {
             not_needed.push(format!("--{name}"));
         } else {
-            draft.hold(format!("--{name} is not known, and may limit the names."));
+            draft.hold(format!("--{name} is not known, and may be a name filter."));
         }
     }
     if !not_needed.is_empty() {

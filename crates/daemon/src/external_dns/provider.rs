@@ -41,7 +41,7 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
 fn rfc2136(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     ensure!(
         !flags.take_switch("rfc2136-gss-tsig")?,
-        "--rfc2136-gss-tsig is not supported: the server has to accept a TSIG key"
+        "--rfc2136-gss-tsig is not supported: the DNS server has to accept a TSIG key"
     );
     let port = flags.take("rfc2136-port")?.filter(|port| port != "0");
     let hosts = flags.take_all("rfc2136-host")?;
@@ -112,8 +112,8 @@ fn cloudflare(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
         .add("comment", flags.take("cloudflare-record-comment")?);
     if flags.discard("zone-id-filter") {
         draft.hold(
-            "--zone-id-filter lacks the names of the zones. Add 'zone_id ZONE ID' to publish for \
-             each.",
+            "--zone-id-filter lacks the names of the zones. For each zone, add 'zone_id ZONE ID' \
+             to the publish directive.",
         );
     }
     Ok(())
@@ -141,8 +141,8 @@ fn webhook(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     draft.provider.extend(url);
     draft.directives.push("health :7979");
     draft.note(
-        "Move the container of the webhook into Portolan's pod. Since webhooks use port 8080, \
-         'health' is at 7979: change the port of the liveness probe.",
+        "Move the container of the webhook into Portolan's pod. Since webhooks use port 8080, the \
+         'health' directive listens on port 7979: change the port of the liveness probe.",
     );
     Ok(())
 }

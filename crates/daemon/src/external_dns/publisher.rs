@@ -134,8 +134,9 @@ fn names(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     let exclusion = flags.take("regex-domain-exclusion")?;
     if (pattern.is_some() || exclusion.is_some()) && !(domains.is_empty() && excluded.is_empty()) {
         draft.note(
-            "A name has to pass 'domain', 'exclude' and the regular expressions. external-dns used \
-             only the expressions: remove the other two if names are missing.",
+            "Portolan filters names by 'domain', 'exclude' and the regular expressions. \
+             external-dns used only the expressions: remove 'domain' and 'exclude' if names are \
+             missing.",
         );
     }
     draft.publish.add("domain", domains);
@@ -159,8 +160,8 @@ fn types(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     let (types, others): (Vec<_>, Vec<_>) = types.into_iter().partition(is_supported);
     ensure!(
         !types.is_empty(),
-        "--managed-record-types and --exclude-record-types leave none of A, AAAA, CNAME and PTR, \
-         and other types are not published"
+        "--managed-record-types and --exclude-record-types leave none of the types that Portolan \
+         can publish: A, AAAA, CNAME and PTR"
     );
     if !others.is_empty() {
         draft.note(format!(
@@ -190,7 +191,7 @@ fn duration(
         let seconds = wanted.clamp(*allowed.start(), *allowed.end());
         if seconds != wanted {
             draft.note(format!(
-                "'{property}' is {seconds}s, because {wanted}s is not allowed."
+                "'{property}' is set to {seconds}s, because {wanted}s is not allowed."
             ));
         }
         draft.publish.add(property, [format!("{seconds}s")]);

@@ -74,8 +74,9 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
     let targets = flags.take_all("default-targets")?;
     if !targets.is_empty() {
         draft.hold(
-            "--default-targets differs from 'target', which gives a record to every object without \
-             an address, and replaces no address. Older versions of external-dns replaced all.",
+            "--default-targets became 'target', which applies only to objects that have no \
+             address. Older versions of external-dns also used this flag to replace the addresses \
+             of all other objects; Portolan does not.",
         );
     }
     draft.gateway.add("target", targets);
@@ -93,12 +94,13 @@ fn kinds(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<Vec<&'static st
     for source in flags.take_all("source")? {
         match SOURCES.iter().find(|(name, _)| *name == source) {
             Some(("crd", _)) if !is_dns_endpoint => draft.note(
-                "--source=crd is ignored: only DNSEndpoint of externaldns.k8s.io/v1alpha1 is read.",
+                "--source=crd is left out: Portolan reads only the kind DNSEndpoint of \
+                 externaldns.k8s.io/v1alpha1.",
             ),
             Some((_, kind)) => kinds.push(*kind),
             None => draft.note(format!(
-                "--source={source} is not supported. Its records stay, but are no longer updated: \
-                 create DNSEndpoints for them."
+                "--source={source} is not supported. The records from that source stay, but are \
+                 no longer updated: create DNSEndpoints for them."
             )),
         }
     }
@@ -109,8 +111,8 @@ fn kinds(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<Vec<&'static st
     );
     if kinds.contains(&"Node") {
         draft.hold(
-            "--source=node differs: Nodes have their internal addresses unless you add \
-             'nodeAddressType ExternalIP', and unschedulable ones are published too.",
+            "--source=node differs in Portolan: it publishes the internal addresses of Nodes \
+             unless you add 'nodeAddressType ExternalIP'. It also publishes unschedulable Nodes.",
         );
     }
     Ok(kinds)

@@ -89,8 +89,8 @@ fn list(options: &Options, asker: &Asker) -> anyhow::Result<u8> {
 /// The lines that tell of zones.
 fn shown(zones: &[ToldZone]) -> Vec<String> {
     if zones.is_empty() {
-        let text = "nothing is published yet: no 'publish' is in effect, or it waits for a source \
-                    (see portolan status)";
+        let text = "nothing is published yet: no 'publish' is in effect, or the publisher waits for a \
+             source of names (see portolan status)";
         return vec![text.to_owned()];
     }
     let mut lines = Vec::new();

@@ -90,7 +90,7 @@ pub(super) fn reload_pending(file: &str, interval: Duration) -> Problem {
 pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
     let title = format!("User {user} cannot read {file}, or a file that it names.");
     Problem::new(CONFIG_UNREADABLE, file, title)
-        .with_detail("It was loaded as root. A reload will fail, and changes are not noticed.")
+        .with_detail("The server read it as root. A reload will fail, and changes go unnoticed.")
         .with_remedy(format!(
             "Let user {user} read these files, or apply changes with a restart."
         ))
@@ -115,8 +115,8 @@ pub(super) fn config_warnings(file: &str, loaded: &Loaded) -> Option<Problem> {
     let mut others = positions.filter(|at| loaded.ignored.iter().all(|it| it.position != **at));
     let first = others.next()?;
     let detail = match others.count() + 1 {
-        1 => format!("There is one, at {first}."),
-        count => format!("There are {count}; the first is at {first}."),
+        1 => format!("There is one warning, at {first}."),
+        count => format!("There are {count} warnings; the first is at {first}."),
     };
     let problem = Problem::new(CONFIG_WARNINGS, file, "The configuration has warnings.");
     Some(
@@ -162,7 +162,7 @@ pub(super) fn no_command_socket(error: &io::Error) -> Problem {
         "The socket for local commands could not be opened.",
     )
     .with_detail(format!("{error}."))
-    .with_remedy("Give commands the address of the health directive with --at.")
+    .with_remedy("Run portolan commands with --at and the address of the health directive.")
 }
 
 pub(super) fn pid_file_unwritable(path: &Path, error: &io::Error) -> Problem {
@@ -187,7 +187,7 @@ pub(super) fn log_stalled(dropped: u64) -> Problem {
 
 pub(super) fn running_as_root(error: &anyhow::Error, user: &str) -> Problem {
     Problem::new(RUNNING_AS_ROOT, "", "The server is still running as root.")
-        .with_detail(format!("It cannot change its user: {error:#}."))
+        .with_detail(format!("The server cannot change its user: {error:#}."))
         .with_remedy(format!(
             "Give the container cap_add SETUID and SETGID, or user: \"{user}\"."
         ))

@@ -26,7 +26,7 @@ impl Screen {
         let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
         ensure!(
             stdin.is_terminal() && stdout.is_terminal(),
-            "`top` needs a terminal; `portolan status` prints the same once"
+            "`top` needs a terminal; `portolan status` prints the same information once"
         );
         let before = tcgetattr(&stdin)?;
         let mut keys = before.clone();

@@ -152,8 +152,8 @@ pub(super) fn find(
                 scope.sink.warn(
                     place,
                     "a secret begins with a byte order mark, which counts as part of the secret, \
-                     so members whose secret lacks it cannot talk to this one: save the file \
-                     without a byte order mark",
+                     so members whose secret lacks the mark cannot communicate with this member: \
+                     save the file without a byte order mark",
                 );
             }
             secrets

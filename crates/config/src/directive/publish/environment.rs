@@ -124,7 +124,7 @@ pub(crate) fn of_environment(
     if docker.cluster.enabled {
         let message = format!(
             "{}... has no effect: in a cluster one member publishes for all, so write the same \
-             'publish' into the Corefile of each",
+             'publish' into the Corefile of each member",
             variable(SERVER)
         );
         sink.warn(&position, message);
@@ -166,8 +166,8 @@ pub(crate) fn of_environment(
         let state = owner.map_or("is not set", |_| "has the default value");
         let message = format!(
             "{} {state}: hosts that share a zone delete each other's names unless each has its \
-             own; before you change it, run 'portolan publish --withdraw', or the old owner's \
-             records are left behind",
+             own owner ID; before you change it, run 'portolan publish --withdraw', or the old \
+             owner's records are left behind",
             variable("owner-id")
         );
         sink.warn(&position, message);

@@ -408,8 +408,9 @@ fn serial_ahead(zone: &Draft<'_>, serial: u32) -> Problem {
     let title = format!("A restart would lower the serial of the zone {subject}.");
     Problem::new(SERIAL_AHEAD, subject, title)
         .with_detail(format!(
-            "It is served with the serial {serial}, but has {written} {place}. After a restart, \
-             secondaries that 'to' does not list by address would ignore changes."
+            "The zone is served with the serial {serial}, but has {written} {place}. After a \
+             restart, a secondary would ignore changes unless 'transfer' lists its address after \
+             'to'."
         ))
         .with_remedy(format!(
             "Set the serial {place} above the one that is served, and raise it with every change."

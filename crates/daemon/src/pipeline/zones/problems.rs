@@ -68,7 +68,8 @@ pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, plugin: &'static str) ->
             .to_owned(),
         Nsec3Error::TooManyIterations(count) => format!(
             "Its NSEC3 records use {count} iterations, and the limit is {MAX_NSEC3_ITERATIONS}. \
-             Resolvers treat its denials and wildcards as insecure, or answer SERVFAIL."
+             Resolvers treat the zone's negative answers and wildcards as insecure, or answer \
+             SERVFAIL."
         ),
     };
     let title = format!("The denials of the zone {zone} cannot be validated.");
@@ -92,7 +93,7 @@ fn sign_again(plugin: &str) -> &'static str {
 /// Describes a zone that is to be signed here, but already has signatures.
 pub(super) fn presigned(apex: &Name) -> Problem {
     unsigned(apex)
-        .with_detail("It already has signatures, and is served with those.")
+        .with_detail("The zone already has signatures, and is served with those.")
         .with_remedy("Serve the unsigned zone, or leave it out of the zones of 'dnssec'.")
 }
 
@@ -103,7 +104,7 @@ pub(super) fn bad_key(stem: &str, error: &str) -> Problem {
         stem,
         format!("The key {stem} cannot be loaded."),
     )
-    .with_detail("The server keeps using the key and the times that it loaded earlier.")
+    .with_detail("The server keeps using the key and its timing metadata as they were last loaded.")
     .with_remedy(format!("Fix its files: {error}."))
     .with_plugin("dnssec")
 }

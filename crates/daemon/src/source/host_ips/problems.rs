@@ -22,10 +22,11 @@ pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
 pub(super) fn lost_address(plugin: &'static str, address: IpAddr) -> Problem {
     let title = format!("Names point to {address}, which this host no longer has.");
     Problem::new(LOST_HOST_ADDRESS, address.to_string(), title)
-        .with_detail("The address is set by HOSTIP or host_ip, and has left its interface.")
+        .with_detail("The address is set by HOSTIP or host_ip, but no interface has it now.")
         .with_remedy(
-            "Restore the address, or change HOSTIP or host_ip; without them, names follow the \
-             host. If the address moves between hosts on purpose, name it in bind.",
+            "Restore the address, or change HOSTIP or host_ip; if neither is set, the address is \
+             detected automatically. If the address moves between hosts on purpose, list it in \
+             the bind directive.",
         )
         .with_plugin(plugin)
 }

@@ -82,7 +82,7 @@ impl Families {
             expiries: Expiries {
                 family: gauge(
                     "portolan_signature_expiry_timestamp_seconds",
-                    "When the first signature that secondaries get expires.",
+                    "Earliest expiry time of the signatures that are sent to secondaries.",
                     &["zone"],
                 )?,
                 series: Arc::default(),
