@@ -14,8 +14,8 @@ pub enum LoadError {
     Unreadable(PathBuf, io::Error),
     /// Traefik's file is closed to this user. Traefik refuses one that is open to others.
     #[error(
-        "{}: permission denied: start the server as root while the file is there, or with \
-         --user root; do not change the file's mode",
+        "{}: permission denied: start the server as root once the file exists, or with --user \
+         root; do not change the file's mode",
         .0.display()
     )]
     TraefikClosed(PathBuf),

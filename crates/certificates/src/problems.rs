@@ -25,12 +25,12 @@ pub(crate) fn unloadable(origin: &Origin, is_empty: bool, error: &LoadError) -> 
         true => (
             NO_CERTIFICATE,
             format!("No certificate could be loaded from {place}."),
-            "Encrypted clients that need it cannot connect",
+            "Clients that need the certificate cannot connect over TLS",
         ),
         false => (
             BAD_CERTIFICATE_FILE,
             format!("A certificate in {place} cannot be loaded."),
-            "What was loaded before is still used",
+            "The previously loaded certificates are still used",
         ),
     };
     Problem::new(kind, place, title)
@@ -50,12 +50,14 @@ pub(crate) fn untimely(name: &str, flaw: Flaw) -> Problem {
         Flaw::Expiring(_) => (
             CERTIFICATE_EXPIRING,
             "expires soon",
-            "Check why it has not been renewed. A new one is loaded without a restart.",
+            "Check why the certificate has not been renewed. A new one is loaded without a \
+             restart.",
         ),
         _ => (
             CERTIFICATE_EXPIRED,
             "has expired",
-            "Renew it, unless this host's clock is wrong. A new one is loaded without a restart.",
+            "Renew the certificate, unless this host's clock is wrong. A new one is loaded without \
+             a restart.",
         ),
     };
     Problem::new(
@@ -74,8 +76,8 @@ pub(crate) fn untrusted(name: &str) -> Problem {
     let title = format!("The certificate of {name} may lack its intermediate certificate.");
     Problem::new(CERTIFICATE_UNTRUSTED, name, title)
         .with_detail(
-            "It is sent without a chain, and no authority of this system has signed it. Clients \
-             refuse it unless they know its issuer.",
+            "The certificate is sent without a chain, and no authority that this system trusts has \
+             signed it. Clients refuse it unless they know its issuer.",
         )
         .with_remedy(
             "Use the file with the full chain, such as fullchain.pem. Nothing needs to be done if \
@@ -86,7 +88,7 @@ pub(crate) fn untrusted(name: &str) -> Problem {
 
 fn remedy(origin: &Origin, error: &LoadError) -> &'static str {
     const WAIT: &str = "Check that the path is right and mounted, and that the proxy has obtained \
-                        a certificate. It is loaded as soon as it is there.";
+                        a certificate. The certificate is loaded as soon as it exists.";
     match error {
         LoadError::Unreadable(_, error) => match error.kind() {
             ErrorKind::NotFound if origin.is_proxy() => WAIT,
@@ -94,13 +96,13 @@ fn remedy(origin: &Origin, error: &LoadError) -> &'static str {
                 "Create the file, or correct its path. It is loaded as soon as it is there."
             }
             ErrorKind::PermissionDenied => {
-                "Let the server's user read it, or start the server with --user root."
+                "Let the server's user read the file, or start the server with --user root."
             }
             ErrorKind::FileTooLarge => "Check that it is the right file: at most 16 MiB are read.",
             _ => "Check the path, and the source of its mount if it has one.",
         },
         LoadError::TraefikClosed(_) => {
-            "Start the server as root while the file is there, or with --user root. Traefik \
+            "Start the server as root once the file exists, or start it with --user root. Traefik \
              rejects the file if you change its mode."
         }
         LoadError::Empty(_) => WAIT,

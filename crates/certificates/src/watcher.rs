@@ -73,7 +73,7 @@ impl Watcher {
     ) -> prometheus::Result<Arc<Self>> {
         let opts = Opts::new(
             "portolan_tls_certificate_expiry_seconds",
-            "Time until a certificate expires; 0 once it has.",
+            "Time until a certificate expires; 0 if it has expired.",
         );
         let expiry = GaugeVec::new(opts, &["name"])?;
         registry.register(Box::new(expiry.clone()))?;

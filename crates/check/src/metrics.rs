@@ -28,7 +28,7 @@ impl Families {
             )?,
             seconds: Histogram::with_opts(HistogramOpts::new(
                 "portolan_check_seconds",
-                "Time that probes took.",
+                "Duration of health check probes.",
             ))?,
             late: IntCounter::new(
                 "portolan_check_late_total",
@@ -36,7 +36,7 @@ impl Families {
             )?,
             last: Gauge::new(
                 "portolan_check_last_timestamp_seconds",
-                "When the last probe ended.",
+                "Unix time at which the last probe ended.",
             )?,
         };
         registry.register(Box::new(families.results.clone()))?;

@@ -125,17 +125,17 @@ impl Families {
         let families = Self {
             members: gauge_by(
                 "portolan_cluster_members",
-                "Members of the cluster by state, this one as self.",
+                "Cluster members by state. This server has the state 'self'.",
                 "state",
             )?,
             records: gauge_by(
                 "portolan_cluster_records",
-                "Records served of each member.",
+                "Records of each member that this server serves.",
                 "member",
             )?,
             version: gauge_by(
                 "portolan_cluster_version",
-                "Version of each member's records, as known here.",
+                "Version of each member's records on this server.",
                 "member",
             )?,
             name_clashes: counter(
@@ -155,7 +155,7 @@ impl Families {
             )?,
             gaps: counter(
                 "portolan_cluster_gaps_total",
-                "Deltas that arrived before a delta that they depend on.",
+                "Updates that arrived before an earlier update that they depend on.",
             )?,
             bad_messages: counter(
                 "portolan_cluster_bad_messages_total",
@@ -174,7 +174,7 @@ impl Families {
             )?,
             refused: counter_by(
                 "portolan_cluster_refused_total",
-                "Input that the membership layer refused, by kind.",
+                "Items that the membership protocol rejected or dropped, by kind.",
                 "what",
             )?,
             send_errors: counter(
@@ -191,8 +191,8 @@ impl Families {
                 Histogram::with_opts(
                     HistogramOpts::new(
                         "portolan_cluster_convergence_seconds",
-                        "Time that a member's records were known to be out of date before they \
-                         caught up.",
+                        "Time from detecting that the copy of a member's records is outdated until \
+                         it is current again.",
                     )
                     .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?),
                 )?,

@@ -186,7 +186,7 @@ pub(crate) fn secret_not_applied(error: &str) -> Problem {
     let title = "The changed cluster secret is not in effect.";
     problem(SECRET_NOT_APPLIED, "", title)
         .with_detail(format!("The previous setting is still used: {error}."))
-        .with_remedy("Restart the server. Turning encryption on or off needs that on all members.")
+        .with_remedy("Restart the server. To turn encryption on or off, restart all members.")
 }
 
 pub(crate) fn records_unshared(unshared: usize, limit: usize, source: Option<&str>) -> Problem {
@@ -249,7 +249,7 @@ pub(crate) fn sensitive_name(member: &MemberId, name: &Name) -> Problem {
     let (member, text) = (member.name(), name.to_string());
     let text = text.trim_end_matches('.');
     let effect = match name.is_wildcard() {
-        true => "It decides the address of every name below this public suffix.",
+        true => "This wildcard sets the address of every name below a public suffix.",
         false => "Clients that detect their proxy automatically take its settings from this name.",
     };
     let title = format!("The cluster member {member} has the sensitive name {text}.");

@@ -60,7 +60,7 @@ impl Families {
             )?,
             former_events: IntCounter::new(
                 "external_dns_docker_docker_events_total",
-                "As portolan_docker_events_total, of all engines.",
+                "Container events received from all Docker engines.",
             )?,
             reconnects: IntCounter::new(
                 "portolan_docker_reconnects_total",

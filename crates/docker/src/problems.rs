@@ -44,7 +44,7 @@ pub(crate) fn docker_away(
 ) -> Problem {
     let effect = match was_synced {
         true => "The last known records are served, and changes are not seen.",
-        false => "Its containers have no names.",
+        false => "The containers of this engine have no DNS names.",
     };
     let title = format!("Cannot get the containers from Docker at {endpoint}.");
     new(DOCKER_AWAY, endpoint.to_string(), title)
@@ -70,8 +70,8 @@ pub(crate) fn swarm_fails(endpoint: &Endpoint, error: &Error) -> Problem {
     let title = format!("Cannot list the Swarm services at {endpoint}.");
     new(SWARM_FAILS, endpoint.to_string(), title)
         .with_detail(format!(
-            "Changes of services are not seen, and publishers and zone transfers wait for the \
-             first list. {}",
+            "Changes to services are not seen. Publishers and zone transfers wait until the \
+             services have been listed once. {}",
             last_error(error)
         ))
         .with_remedy(remedy)
@@ -108,7 +108,7 @@ pub(crate) fn public_address_pending(example: &str) -> Problem {
     let title = "Names of containers are waiting for the public address.".to_owned();
     new(NO_CONTAINER_ADDRESS, "wan".to_owned(), title)
         .with_detail(format!(
-            "The names of {}, for example, have no address until it is found.",
+            "The names of {}, for example, have no address until the public address is found.",
             shown(example)
         ))
         .with_remedy("Run `portolan wan` to see the state of the search.")
@@ -162,7 +162,7 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
             let title = format!("Services of two projects are both called {plain}.");
             new(AMBIGUOUS_NAME, plain, title)
                 .with_detail(format!(
-                    "Clients reach either the one of {} or the one of {}.",
+                    "Clients reach either the service of project {} or that of project {}.",
                     shown(one),
                     shown(other)
                 ))
@@ -170,9 +170,9 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
                 .with_zone(name)
         }
         Fault::TooMany { kind, name } => {
-            let title = format!("Docker at {endpoint} has more {kind}s than can be followed.");
+            let title = format!("Docker at {endpoint} has more {kind}s than the server can track.");
             new(TOO_MANY_CONTAINERS, format!("{kind}s at {endpoint}"), title)
-                .with_detail(format!("Some have no names, for example {}.", shown(name)))
+                .with_detail(format!("Some get no names, for example {}.", shown(name)))
                 .with_remedy(format!(
                     "Remove the {kind}s that are not needed, or move some elsewhere."
                 ))
@@ -257,7 +257,7 @@ fn no_container_address(name: &str, fault: &AddressFault) -> Problem {
             "Connect the container to that network, or correct the label portolan.target.",
         ),
         AddressFault::Unknown => (
-            "The engine knows no address for it, as happens with DHCP in a macvlan network"
+            "Docker reports no address for the container, as happens with DHCP in a macvlan network"
                 .to_owned(),
             "Write its address into the label portolan.target.",
         ),

@@ -74,7 +74,7 @@ pub(crate) fn too_many_includes(target: &Target, path: &str, limit: usize) -> Pr
     let title = format!("The zones of {paths} include more than {limit} files.");
     Problem::new(TOO_MANY_INCLUDES, paths, title)
         .with_detail(format!(
-            "Changes to further ones, such as {path}, are not noticed."
+            "Changes to further files, such as {path}, are not noticed."
         ))
         .with_remedy("Merge some of the included files, and restart the server.")
         .with_plugin(target.plugin)
@@ -259,8 +259,8 @@ fn of_path(target: &Target, fault: &PathFault, has_unread_siblings: bool) -> Opt
     let path = &*fault.path;
     let is_optional = target.optional.contains(&path);
     let consequence = match fault.has_old_content {
-        true => "What was read from it earlier is still in effect.",
-        false => "Nothing from it is in effect.",
+        true => "The content that was read earlier is still in effect.",
+        false => "No content from this path is in effect.",
     };
     let problem = |kind, detail| {
         Problem::new(kind, path, cause(target, fault))
@@ -281,7 +281,7 @@ fn of_path(target: &Target, fault: &PathFault, has_unread_siblings: bool) -> Opt
         Fault::Missing => problem(FILE_MISSING, consequence),
         Fault::Empty if is_optional => return None,
         Fault::Empty => problem(NO_FILES, ""),
-        Fault::TooMany => problem(FILE_TOO_LARGE, "Only the first files by name are read."),
+        Fault::TooMany => problem(FILE_TOO_LARGE, "Files are read in name order, up to the limit."),
         Fault::TooLarge => problem(FILE_TOO_LARGE, consequence),
         Fault::Unreadable(..) => problem(FILE_UNREADABLE, consequence),
     })

@@ -285,7 +285,7 @@ impl OldFamilies {
             )?,
             responses: counters(
                 "coredns_forward_responses_total",
-                "Answers of an upstream.",
+                "Responses received from an upstream.",
                 &["to", "rcode"],
             )?,
             duration: histogram(

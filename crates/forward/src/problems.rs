@@ -66,9 +66,9 @@ impl Outage {
             symptom: "does not resolve",
             cause: reason.to_owned(),
             remedy: format!(
-                "Check the spelling of {host}. If it is right, name a reachable DNS server that \
-                 knows it with `resolver` in forward, or use its address. The look-up is retried \
-                 every few seconds."
+                "Check the spelling of {host}. If it is right, set `resolver` in the forward \
+                 directive to a reachable DNS server that can resolve it, or use its IP address. \
+                 The look-up is retried every few seconds."
             ),
         }
     }
@@ -143,7 +143,8 @@ pub(crate) fn upstream_tcp_fails(address: &str, cause: &Cause) -> Problem {
     let title = format!("Cannot connect to {} over TCP.", short(address));
     new(UPSTREAM_TCP_FAILS, address, title)
         .with_detail(format!(
-            "It responds over UDP, but cannot deliver large answers or serve clients that use TCP: {cause}."
+            "The upstream responds over UDP, but cannot deliver large answers or serve clients \
+             that use TCP: {cause}."
         ))
         .with_remedy(format!(
             "Allow TCP to {address} in the firewalls on the way, and check that the server there \
@@ -156,7 +157,7 @@ pub(crate) fn upstream_unresolved(outage: &Outage) -> Problem {
     let title = format!("The upstream {} does not resolve.", short(&outage.upstream));
     new(UPSTREAM_UNRESOLVED, &outage.upstream, title)
         .with_detail(format!(
-            "It is not used until it has an address: {}.",
+            "The upstream is not used until it has an address: {}.",
             outage.cause
         ))
         .with_remedy(&outage.remedy)
@@ -166,8 +167,8 @@ pub(crate) fn upstream_unresolved(outage: &Outage) -> Problem {
 pub(crate) fn bad_upstream_file(outage: &Outage, has_upstreams: bool) -> Problem {
     let title = format!("{} {}.", outage.upstream, outage.symptom);
     let consequence = match has_upstreams {
-        true => "The upstreams that it listed last are still used",
-        false => "It supplies no upstreams",
+        true => "The upstreams last read from the file are still used",
+        false => "The file supplies no upstreams",
     };
     new(BAD_UPSTREAM_FILE, &outage.upstream, title)
         .with_detail(format!("{consequence}: {}.", outage.cause))
@@ -195,7 +196,7 @@ pub(crate) fn forwarding_loop(address: &str) -> Problem {
         address,
         format!("{} sends queries back.", short(address)),
     )
-    .with_detail("It forwards them to this server, so they fail with SERVFAIL.")
+    .with_detail("The upstream forwards queries back to this server, so they fail with SERVFAIL.")
     .with_remedy(loop_remedy(address))
 }
 
@@ -230,8 +231,8 @@ pub(crate) fn clients_refused(
     let (kind, title, detail) = match are_all {
         true => (
             ALL_CLIENTS_REFUSED,
-            "All recent clients of forward were refused.",
-            "No query of an allowed client was forwarded in that time.",
+            "The forward directive refused all recent clients.",
+            "No query from an allowed client was forwarded recently.",
         ),
         false => (
             CLIENT_REFUSED,
@@ -243,7 +244,7 @@ pub(crate) fn clients_refused(
     new(kind, &subject, title.to_owned())
         .with_detail(format!("{client} is outside allow_from. {detail}"))
         .with_remedy(format!(
-            "If it is one of your clients, add `{line}` to forward."
+            "If it is one of your clients, add `{line}` to the forward directive."
         ))
 }
 
@@ -300,8 +301,8 @@ fn remedy(upstream: &str, cause: &Cause) -> String {
              admits this host."
         ),
         Cause::Closed | Cause::Declined => format!(
-            "Check that {upstream} admits this host, and that the scheme and the port in forward \
-             match what it serves."
+            "Check that {upstream} admits this host, and that the scheme and the port in the \
+             forward directive match what it serves."
         ),
         Cause::Mismatch
         | Cause::Spelling
@@ -317,13 +318,13 @@ fn tls_remedy(upstream: &str, error: &rustls::Error) -> String {
     let rustls::Error::InvalidCertificate(error) = error else {
         return format!(
             "Check that {upstream} serves TLS on this port. If it requires a client certificate, \
-             name one with `tls CERT KEY` in forward."
+             name one with `tls CERT KEY` in the forward directive."
         );
     };
     match error {
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "This host's clock is probably behind: check it with `date` and set it. If NTP needs \
-             DNS to find its servers, give it one by IP address."
+             DNS to find its servers, configure an NTP server by IP address."
                 .to_owned()
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => format!(
@@ -334,8 +335,9 @@ fn tls_remedy(upstream: &str, error: &rustls::Error) -> String {
             format!("Set tls_servername to a name in the certificate of {upstream}.")
         }
         _ => format!(
-            "If {upstream} uses a private CA, name its certificate with `tls CA` in forward. \
-             Otherwise check its certificate chain, and update this host's CA certificates."
+            "If {upstream} uses a private CA, name its certificate with `tls CA` in the forward \
+             directive. Otherwise check its certificate chain, and update this host's CA \
+             certificates."
         ),
     }
 }

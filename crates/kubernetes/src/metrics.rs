@@ -48,7 +48,7 @@ impl Families {
         Ok(Self {
             connected: gauge(
                 "portolan_kubernetes_connected",
-                "Whether the watch of a kind is established.",
+                "Whether the server is watching this kind of Kubernetes object.",
                 &by_kind,
             )?,
             objects: gauge(
@@ -58,17 +58,17 @@ impl Families {
             )?,
             names: gauge(
                 "portolan_kubernetes_names",
-                "Names, counted once per object.",
+                "DNS names of Kubernetes objects, counted once per object.",
                 &by_kind,
             )?,
             left_out: gauge(
                 "portolan_kubernetes_left_out",
-                "Objects that are ignored, wholly or in part.",
+                "Kubernetes objects with a name or a target that is ignored.",
                 &["cluster", "kind", "reason"],
             )?,
             last_sync: gauge(
                 "portolan_kubernetes_last_sync_timestamp_seconds",
-                "Unix time of the last list or event.",
+                "Unix time at which the last object list or event was received.",
                 &["cluster"],
             )?,
             events: counter(
@@ -78,12 +78,12 @@ impl Families {
             )?,
             lists: counter(
                 "portolan_kubernetes_lists_total",
-                "Lists applied.",
+                "Object lists loaded.",
                 "reason",
             )?,
             errors: counter(
                 "portolan_kubernetes_errors_total",
-                "Lists and watches that failed.",
+                "Failed list and watch requests to the Kubernetes API.",
                 "code",
             )?,
             watches: Mutex::default(),

@@ -55,7 +55,7 @@ pub(crate) fn kind_missing(cluster: &str, resource: Resource) -> Problem {
     let name = resource.name();
     let title = format!("The kind {name} is not installed in Kubernetes ({cluster}).");
     problem(KIND_MISSING, format!("{name} ({cluster})"), title)
-        .with_detail("It is listed in 'resources', and is looked for every 30 seconds.")
+        .with_detail("It is listed in 'resources'. The server checks for it every 30 seconds.")
         .with_remedy(format!(
             "Install its CustomResourceDefinition, or remove {name} from 'resources'."
         ))
@@ -64,7 +64,7 @@ pub(crate) fn kind_missing(cluster: &str, resource: Resource) -> Problem {
 pub(crate) fn address_lost(cluster: &str, object: &Key, until: &str) -> Problem {
     let title = format!("{object} has lost its addresses.");
     problem(ADDRESS_LOST, subject(cluster, object), title)
-        .with_detail(format!("The last ones are served until {until}."))
+        .with_detail(format!("Its last addresses are served until {until}."))
         .with_remedy("Check the load balancer or the controller that writes the object's status.")
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn all_down(pool: &PoolStatus) -> Problem {
     };
     let title = format!("No target of {} is up.", pool.name);
     problem(ALL_DOWN, &pool.name, pool.name.to_string(), title)
-        .with_detail(causes.collect::<String>() + "The answer is decided by all_down.")
+        .with_detail(causes.collect::<String>() + "The all_down setting decides the answer.")
         .with_remedy(remedy)
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn no_address(pool: &str) -> Problem {
     let title = format!("The pool {pool} has no address.");
     problem(NO_PUBLIC_ADDRESS, pool, pool.to_owned(), title)
         .with_detail("Its targets depend on the public address, which is not known.")
-        .with_remedy("Add wan-address if it is missing. Otherwise portolan wan shows the cause.")
+        .with_remedy("Add wan-address if it is missing. Otherwise run portolan wan for the cause.")
 }
 
 pub(crate) fn abstains() -> Problem {
@@ -102,7 +102,8 @@ pub(crate) fn abstains() -> Problem {
     Problem::new(ABSTAINS, "", title)
         .with_plugin(PLUGIN)
         .with_detail(
-            "It sees most targets down that other members see up, and follows their votes.",
+            "Its checks fail for most targets that other members can reach, so it follows their \
+             votes.",
         )
         .with_remedy("Check the routes and firewalls between this host and the targets.")
 }

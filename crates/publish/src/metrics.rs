@@ -67,7 +67,7 @@ impl Families {
         );
         let former_seconds = HistogramOpts::new(
             "external_dns_docker_reconciliation_duration_seconds",
-            "As portolan_publish_cycle_seconds, of all publishers.",
+            "Time to reconcile a zone, across all publishers.",
         );
         let former_records = IntGauge::new(
             "external_dns_docker_records_managed",
@@ -92,30 +92,30 @@ impl Families {
             )?,
             success: gauge(
                 "portolan_publish_last_success_timestamp_seconds",
-                "When all zones of a publisher were last in sync.",
+                "Unix time at which all zones of a publisher were last in sync.",
                 &["publisher"],
             )?,
             failures: gauge(
                 "portolan_publish_failures",
-                "Consecutive failures of the zone that has the most.",
+                "Consecutive failed cycles, for the zone with the most failures.",
                 &["publisher"],
             )?,
             active: gauge(
                 "portolan_publish_active",
-                "Whether this server publishes, and not another member of its cluster.",
+                "1 if this server publishes, or 0 if another cluster member does.",
                 &["publisher"],
             )?,
             former: Former {
                 cycles: counter(
                     "external_dns_docker_reconciliations_total",
-                    "As portolan_publish_cycles_total, of all publishers.",
+                    "Reconciliations of a zone, summed over all publishers.",
                     &["result"],
                 )?,
                 seconds: put(registry, Histogram::with_opts(former_seconds)?)?,
                 records: put(registry, former_records?)?,
                 changes: counter(
                     "external_dns_docker_dns_operations_total",
-                    "As portolan_publish_changes_total, of all publishers.",
+                    "Names changed at another server, summed over all publishers.",
                     &["op", "result"],
                 )?,
             },

@@ -200,7 +200,7 @@ impl Families {
             )?,
             pending_rejected: IntCounter::new(
                 "portolan_pending_rejected_total",
-                "Queries answered SERVFAIL because too many waited for upstreams.",
+                "Queries answered SERVFAIL because too many queries were waiting for upstreams.",
             )?,
             responses_exceeded: IntCounter::new(
                 "coredns_rrl_responses_exceeded_total",
@@ -231,7 +231,7 @@ impl Families {
             translated: IntCounterVec::new(
                 Opts::new(
                     "coredns_dns64_requests_translated_total",
-                    "Responses with translated addresses.",
+                    "Responses with addresses translated by DNS64.",
                 ),
                 &["server"],
             )?,

@@ -46,7 +46,7 @@ impl Expiries {
         let gauge = IntGaugeVec::new(
             Opts::new(
                 "portolan_zone_expiry_timestamp_seconds",
-                "When the copy of a zone expires unless a primary confirms it.",
+                "Unix time at which the copy of a zone expires unless a primary confirms it.",
             ),
             &["zone", "primaries"],
         )?;

@@ -108,7 +108,7 @@ pub(crate) fn zone_loading(apex: &Name) -> Problem {
 pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
     of_copy(ZONE_MISSING, apex, "is not loaded")
         .with_detail(format!(
-            "Queries for it get SERVFAIL. The transfer fails: {}.",
+            "Queries for the zone get SERVFAIL. The transfer fails: {}.",
             error.cause
         ))
         .with_remedy(&*error.remedy)
@@ -120,12 +120,12 @@ pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem
     match error {
         Some(error) => problem
             .with_detail(format!(
-                "Queries for it get SERVFAIL. The refresh fails: {}.",
+                "Queries for the zone get SERVFAIL. The refresh fails: {}.",
                 error.cause
             ))
             .with_remedy(&*error.remedy),
         None => problem
-            .with_detail("Queries for it get SERVFAIL until a primary confirms the copy.")
+            .with_detail("Queries for the zone get SERVFAIL until a primary confirms the copy.")
             .with_remedy("Check that its primary is running and reachable."),
     }
 }
@@ -138,7 +138,7 @@ pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
             error.cause
         ))
         .with_remedy(format!(
-            "{} The next attempt follows a NOTIFY, or the retry time of the zone's SOA.",
+            "{} The server retries after a NOTIFY, or after the retry time in the zone's SOA.",
             error.remedy
         ))
 }
@@ -157,7 +157,7 @@ pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
 pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> Problem {
     let remedy = match error {
         StoreError::Io(error) => store_remedy(error),
-        _ => "Make sure that the zone can be transferred, which replaces the file.",
+        _ => "Make sure that the zone can be transferred. A transfer replaces the file.",
     };
     of_store(apex, file, "cannot be read")
         .with_detail(format!("{}: {error}.", file.display()))
@@ -184,15 +184,15 @@ pub(crate) fn notify_fails(apex: &Name, secondary: &Secondary, error: &NotifyErr
         }
         NotifyError::Unverified(error) => key_remedy(error),
         NotifyError::Refused(_) => {
-            "Configure the zone on the secondary, and name this server as its primary: by the \
-             address that NOTIFY comes from, and with the key if there is one."
+            "Configure the zone on the secondary, and name this server as its primary. Use the \
+             address that NOTIFY comes from, and the TSIG key if one is set."
         }
     };
     let (server, zone) = (secondary.server, zone_subject(apex));
     let title = format!("{} does not accept NOTIFY for {zone}.", short(server));
     of_secondary(NOTIFY_FAILS, apex, server, title)
         .with_detail(format!(
-            "It {error}. It only sees changes when it checks for them by itself."
+            "The secondary {error}. It only sees changes when it polls for them."
         ))
         .with_remedy(remedy)
 }
@@ -215,11 +215,11 @@ pub(crate) fn secondary_stale(
     );
     of_secondary(SECONDARY_STALE, apex, server, title)
         .with_detail(format!(
-            "It acknowledged NOTIFY for serial {expected}, but {found}."
+            "The secondary acknowledged NOTIFY for serial {expected}, but {found}."
         ))
         .with_remedy(
-            "Look for failed transfers in its log. It has to reach this server's port over TCP, \
-             from an address that 'to' lists, and with the key if there is one.",
+            "Look for failed transfers in the secondary's log. It must reach this server's port \
+             over TCP from an address that 'to' lists, and use the TSIG key if one is set.",
         )
 }
 
@@ -292,7 +292,7 @@ fn key_remedy(error: &Unverified) -> &'static str {
 fn store_remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::PermissionDenied => {
-            "Give the 'store' directory and its files to the user that the server runs as."
+            "Make the server's user the owner of the 'store' directory and its files."
         }
         ErrorKind::ReadOnlyFilesystem => {
             "Put 'store' on a writable file system. In a container, mount a volume there."

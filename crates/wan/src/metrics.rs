@@ -42,7 +42,7 @@ impl Metrics {
         };
         let duration = HistogramOpts::new(
             "esddns_dns_update_duration_seconds",
-            "Time until a record had the public address.",
+            "Time for which a record was out of sync before it was updated.",
         );
         let duration = duration.buckets(vec![0.5, 1.0, 2.0, 5.0, 10.0, 30.0]);
         Ok(Self {
@@ -53,18 +53,18 @@ impl Metrics {
             )?,
             failures: counter(
                 "esddns_dns_update_failures_total",
-                "Cycles of publishers that failed for a record.",
+                "Publishing cycles that failed for a record.",
                 &["domain", "record_type", "error_type"],
             )?,
             duration: add(registry, HistogramVec::new(duration, &["domain"])?)?,
             updated: gauge(
                 "esddns_last_dns_update_timestamp",
-                "When a name last followed the public address.",
+                "Unix time at which a name was last updated to the public address.",
                 "domain",
             )?,
             in_sync: gauge(
                 "esddns_state_in_sync",
-                "Whether a name has the public address everywhere.",
+                "Whether a name has the public address locally and at every publisher.",
                 "domain",
             )?,
             address: gauge(
@@ -81,12 +81,12 @@ impl Metrics {
             )?,
             health: gauge(
                 "esddns_service_health",
-                "Whether the last round had a quorum.",
+                "Whether the last lookup of the public address reached its quorum.",
                 "component",
             )?,
             success: gauge(
                 "portolan_wan_last_success_timestamp_seconds",
-                "When a round last had a quorum.",
+                "Unix time at which a public address lookup last reached its quorum.",
                 "family",
             )?,
         })

@@ -11,18 +11,18 @@ pub(crate) fn no_quorum(name: &str, family: &Family) -> Problem {
     let version = name.trim_start_matches("wan");
     let results = || family.answers.iter().map(|answer| &answer.address);
     let remedy = if results().any(|it| it.as_ref().is_err_and(|why| why.contains(REFUSED))) {
-        "The address that the servers see is not usable; portolan wan shows why. Set \
-         allow_private if it is right, or get a public address from your provider."
+        "The address that the lookup servers report is not usable; portolan wan shows why. Set \
+         allow_private if the address is right, or get a public address from your provider."
     } else if results().all(Result::is_ok) {
-        "The servers see different addresses. Remove those that are wrong, or adjust quorum; \
-         portolan wan shows each answer."
+        "The lookup servers report different addresses. Remove the servers that are wrong, or \
+         adjust quorum; portolan wan shows each answer."
     } else {
         "Check the Internet connection and the servers in wan-address; portolan wan shows each \
          error."
     };
     let effect = match family.address {
-        Some(address) => format!("Names keep the last one, {address}."),
-        None => "Names that point to it have no address.".to_owned(),
+        Some(address) => format!("Names keep the last known address, {address}."),
+        None => "Names that use the public address have no address.".to_owned(),
     };
     let title = format!("The public IPv{version} address cannot be found.");
     Problem::new(NO_PUBLIC_ADDRESS, name, title)

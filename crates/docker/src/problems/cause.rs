@@ -61,8 +61,8 @@ impl Cause {
             Self::NotListening => "Nothing listens on the socket. Start the engine.",
             Self::Stale => {
                 "Start the engine if it is stopped. If it is running, the socket that was mounted \
-                 into this container is stale: restart this container, and mount the socket's \
-                 directory to prevent it."
+                 into this container is stale: restart this container. To prevent a stale socket, \
+                 mount the socket's directory."
             }
             Self::NotInGroup(group) => {
                 return format!(
@@ -79,8 +79,8 @@ impl Cause {
                 "Give the server's user permission to enter the directories that lead to the socket."
             }
             Self::PolicyDenied => {
-                "The server has the group of the socket, so check whether SELinux or AppArmor \
-                 denies access, or use a socket proxy."
+                "The server is already in the group of the socket, so check whether SELinux or \
+                 AppArmor denies access, or use a socket proxy."
             }
             Self::PortClosed => {
                 "Nothing listens on this port. Start the engine or its proxy, or correct the port."
@@ -123,8 +123,8 @@ impl Cause {
                 "Check the clock of this host. If it is right, renew the engine's certificate."
             }
             Self::CertificateName => {
-                "Connect by a name or address that the engine's certificate contains, or issue \
-                 one that contains this one."
+                "Connect by a name or address that the engine's certificate contains, or issue a \
+                 certificate for the name or address in use."
             }
             Self::CertificateIssuer => {
                 "Put the authority that issued the engine's certificate into ca.pem in \

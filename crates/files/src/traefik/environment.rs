@@ -117,7 +117,7 @@ fn report_bad_lines(reporter: &Reporter, path: &str, file: &EnvFile) {
     let lines = file.bad_lines.len();
     let problem = Problem::new(BAD_ENV_LINES, path, format!("{path}:{line} is ignored."))
         .with_detail(format!(
-            "It does not set a variable. Such lines in the file: {lines}."
+            "The line does not set a variable. Number of such lines in the file: {lines}."
         ))
         .with_remedy("Write the line as NAME=VALUE, or start it with '#'.")
         .with_plugin(PLUGIN);

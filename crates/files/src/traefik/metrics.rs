@@ -65,7 +65,7 @@ impl Families {
             )?,
             reloads: IntCounter::new(
                 "coredns_traefik_externals_reloads_total",
-                "How often Traefik's files were read because something had changed.",
+                "Times that Traefik's files were read again after a change.",
             )?,
             parse_errors: IntCounter::new(
                 "coredns_traefik_externals_parse_errors_total",

@@ -56,13 +56,13 @@ impl Report {
             let zone = subject(apex);
             let title = format!("The last change of the zone {zone} is not in effect.");
             let problem = self.about(apex, Problem::new(BAD_ZONE_FILE, zone, title));
-            let detail = "Its file has an error. The previous content is still served.";
+            let detail = "The zone file has an error. The previous content is still served.";
             (
                 problem.with_detail(detail),
                 "zone not loaded, keeping the last",
             )
         } else {
-            let detail = "Its file has an error. Queries for the zone get SERVFAIL.";
+            let detail = "The zone file has an error. Queries for the zone get SERVFAIL.";
             (
                 self.missing(apex).with_detail(detail),
                 "zone not loaded, its names are answered SERVFAIL",

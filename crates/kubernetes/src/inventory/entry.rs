@@ -252,7 +252,8 @@ impl Entry {
                         Omission::new(
                             Reason::OnlyPublished,
                             "publish_only makes it available to publishers only",
-                            "To have it answered too, add a k8s_gateway without publish_only.",
+                            "To also answer queries for the name, add a k8s_gateway without \
+                             publish_only.",
                         )
                     },
                 )

@@ -45,7 +45,7 @@ impl Reading<'_> {
             .filter_map(|item| Name::from_host(item).ok())
             .collect();
         let why = "its hostname annotation is used only with publish_only";
-        let remedy = "To have it answered, add it to the hosts in its spec.";
+        let remedy = "To serve the name, add it to the hosts in the object's spec.";
         self.omit(&names, Omission::new(Reason::NotSelected, why, remedy));
     }
 

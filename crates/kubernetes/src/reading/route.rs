@@ -20,7 +20,7 @@ impl<'a> Reading<'a> {
                 Omission::new(
                     Reason::NotSelected,
                     "none of its parents is a Gateway",
-                    "Add one to its parentRefs.",
+                    "Add a Gateway to the route's parentRefs.",
                 ),
             );
         }
@@ -74,7 +74,8 @@ impl<'a> Reading<'a> {
         self.point(&names, &[self.object, holder, gateway], &gateway.status);
         if !refused.is_empty() {
             let why = format!("no listener of {} accepts it", parent.key);
-            let remedy = "Compare the route with hostname, protocol and allowedRoutes there.";
+            let remedy = "Compare the route with each listener's hostname, protocol and \
+                allowedRoutes.";
             self.omit(&refused, Omission::new(Reason::NoListener, why, remedy));
         }
         Ok(())

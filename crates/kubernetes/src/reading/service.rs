@@ -78,7 +78,7 @@ impl<'a> Reading<'a> {
             self.bad(
                 Reason::BadTarget,
                 text,
-                "as endpoints-type is not supported: the pods' addresses are used",
+                "is not supported as endpoints-type: the pods' addresses are used",
             );
         }
         let endpoints = self.endpoints(service);

@@ -89,12 +89,13 @@ pub(super) fn no_address(object: &Object) -> Omission {
     let (why, remedy) = match object.key.kind {
         Kind::Ingress => (
             "its status has no address",
-            "Have its controller write one (Traefik: publishedService), or set target.",
+            "Make the Ingress controller set an address (Traefik: publishedService), or set \
+             target.",
         ),
         Kind::Service if *object.class != *"LoadBalancer" => (
             "it has no external address and no ready endpoint",
-            "Make it a LoadBalancer. Ready pods are used only if it is headless or has \
-             resolve-endpoints.",
+            "Make the Service a LoadBalancer. Ready pods are used only if the Service is headless \
+             or has resolve-endpoints.",
         ),
         Kind::Service | Kind::Gateway => (
             "its status has no address",

@@ -28,8 +28,9 @@ pub(crate) const CONTESTED_REMEDY: &str =
 pub(crate) const MIXED_REMEDY: &str =
     "Give the name either addresses or an alias as its target, the same in all sources.";
 
-pub(crate) const MARKS_DROPPED_REMEDY: &str = "If the server behind a webhook has no TXT records, \
-    write 'ownership none'. If it only rejects their names, change 'txt_prefix' and 'txt_wildcard'.";
+pub(crate) const MARKS_DROPPED_REMEDY: &str = "If the server behind a webhook does not support TXT \
+    records, write 'ownership none'. If it only rejects their names, change 'txt_prefix' and \
+    'txt_wildcard'.";
 
 const PLUGIN: &str = "publish";
 
@@ -62,8 +63,8 @@ pub(crate) fn no_transfer(zone: &Name, failure: &Failure) -> Problem {
         .with_plugin(PLUGIN)
         .with_zone(zone)
         .with_detail(format!(
-            "{} Names are published, but leftovers from before the start are not deleted. The \
-             transfer is retried every hour.",
+            "{} Names are published, but obsolete names from before this server started are not \
+             deleted. The transfer is retried every hour.",
             sentence(&failure.to_string())
         ))
         .with_remedy(sentence(failure.hint()))
@@ -96,11 +97,11 @@ pub(crate) fn remedy(
              out with 'exclude'."
         }
         State::Waiting => {
-            "Give its source an address. For a container, set HOSTIP; for the public address, \
-             run portolan wan."
+            "Give the source of the name an address. For a container, set HOSTIP; for the public \
+             address, run portolan wan."
         }
         State::Manual => {
-            "If another program keeps the records of one type, leave that type out of 'types'. \
+            "If another program manages the records of one type, leave that type out of 'types'. \
              Otherwise give the source an address of that type and take the name over, or choose \
              another name."
         }
@@ -207,8 +208,9 @@ fn marks_dropped(place: &Place, report: &Report) -> Option<Problem> {
     let title = format!("The provider of {} drops ownership records.", place.0);
     let problem = in_zone(MARKS_DROPPED, place, title).with_remedy(MARKS_DROPPED_REMEDY);
     Some(problem.with_detail(format!(
-        "It accepted the TXT records of {count} RRsets, but does not list them. These RRsets are \
-         updated for now, but are no longer recognized as ours after a restart."
+        "The provider accepted the ownership (TXT) records of {count} RRsets, but does not list \
+         them. The publisher updates these RRsets for now, but will not recognize them as its own \
+         after a restart."
     )))
 }
 
