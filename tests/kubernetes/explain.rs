@@ -70,7 +70,7 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
     ];
     let (_api, server) = start(&format!("{ALL}; ingressClasses internal"), &objects)?;
     for (name, why) in [
-        ("a", "no listener of Gateway prod/g takes it"),
+        ("a", "no listener of Gateway prod/g accepts it"),
         ("b", "Gateway prod/gone is not known"),
         ("c", "Gateway prod/g has not accepted it"),
         ("x.d", "\"ingressClasses\" excludes it"),

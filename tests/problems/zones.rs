@@ -184,7 +184,7 @@ fn a_failing_primary_is_named_beside_one_with_a_lower_serial() -> anyhow::Result
         &secondary_of(&primaries, "store copies"),
         &[("copies/example.org.zone", &stored(&zone(7, 3600)))],
     )?;
-    await_raised(&site, "zone_stale", "is lower than 7")?;
+    await_raised(&site, "zone_stale", "is lower than the serial 7")?;
     await_raised(&site, "zone_stale", "has loaded the zone").map(drop)
 }
 
@@ -211,7 +211,7 @@ fn a_lower_serial_replaces_a_copy_once_that_has_expired() -> anyhow::Result<()> 
     )?;
     site.ports
         .await_address("www.example.org", [192, 0, 2, 2])?;
-    site.await_count("is lower than 7", 1)?;
+    site.await_count("is lower than the serial 7", 1)?;
     let soa = || {
         site.ports
             .client()

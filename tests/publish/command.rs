@@ -54,7 +54,7 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
         "rfc2136 in example.org.: 12 of 13 names not published",
         "n0.example.org.  published",
         "n1.example.org.  held",
-        "11 of our 12 RRsets",
+        "11 of this publisher's 12 RRsets",
         "container name-a",
     ] {
         ensure!(listed.contains(wanted), "no {wanted}:\n{listed}");

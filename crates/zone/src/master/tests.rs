@@ -451,7 +451,7 @@ fn a_mistake_in_an_included_file_names_that_file() {
 fn files_that_include_themselves_come_to_an_end() {
     let text = format!("{ZONE}$INCLUDE me\n");
     let mistake = read_with(text.as_bytes(), &[("me", "$INCLUDE me")]);
-    assert!(mistake.unwrap_err().to_string().contains("7 deep"));
+    assert!(mistake.unwrap_err().to_string().contains("7 levels"));
 }
 
 #[test]
