@@ -117,7 +117,10 @@ fn a_service_for_the_cluster_alone_is_told_as_that() -> anyhow::Result<()> {
     let (_api, server) = start("", &[service("cip", "").with("spec.type", "ClusterIP")])?;
     server.tells(
         "explain cip.prod.example.org",
-        &["Service prod/cip (test) has this name", "not a LoadBalancer"],
+        &[
+            "Service prod/cip (test) has this name",
+            "not a LoadBalancer",
+        ],
     )?;
     Ok(())
 }
