@@ -90,7 +90,7 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
             Ok(())
         })?;
         await_metric(&site, "dns_updates_total", updates)?;
-        ensure!(site.metrics()?.contains("esddns_last_dns_update_timestamp") == (updates > 0.0));
+        ensure!((site.metric("esddns_last_dns_update_timestamp")? > 0.0) == (updates > 0.0));
         ensure!(get(site.ports.metrics, "/api/v1/records")?.0 == 404);
     }
     Ok(())

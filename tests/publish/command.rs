@@ -65,7 +65,8 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
     check_shown(
         publisher.site.ports.health,
         "name=n1.example.org",
-        "would be deleted at once, which needs a confirmation. -> portolan publish confirm rfc2136",
+        "would be deleted at once, which needs a confirmation. -> To allow the deletion, run \
+         portolan publish confirm rfc2136",
     )?;
     ensure!(!run(&["publish", "confirm", "other"])?.0);
     // The configuration of a server that does not run leads to no other.

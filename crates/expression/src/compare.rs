@@ -30,7 +30,9 @@ impl Comparer {
             TextFact::Type => match record_type(text) {
                 Some(rtype) => rtype.to_string(),
                 None => {
-                    let what = format!("type() is never '{text}': that is not a record type");
+                    let what = format!(
+                        "type() is never '{text}': no record type has that name, so no query matches"
+                    );
                     return self.never_equal(relation, at, what);
                 }
             },

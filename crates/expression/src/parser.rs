@@ -237,8 +237,8 @@ impl Parser {
     fn fact(&mut self, name: &str, at: usize) -> Result<Value, ExpressionError> {
         if !FUNCTIONS.contains(&name) {
             let message = format!(
-                "'{name}' is not supported in conditions on queries, which can use {}; a string \
-                 needs quotes: '{name}'",
+                "'{name}' is not supported in conditions on queries, which can use {}. If it is \
+                 meant as text, a string needs quotes: '{name}'",
                 FUNCTIONS.join(", ")
             );
             return Err(error(at, message));

@@ -53,7 +53,7 @@ impl Metrics {
             )?,
             failures: counter(
                 "esddns_dns_update_failures_total",
-                "Publishing cycles that failed for a record.",
+                "Failed attempts to publish the record.",
                 &["domain", "record_type", "error_type"],
             )?,
             duration: add(registry, HistogramVec::new(duration, &["domain"])?)?,

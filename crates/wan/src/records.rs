@@ -107,6 +107,8 @@ impl Records {
                 .updates
                 .with_label_values(&[&**name, rtype])
                 .inc_by(0);
+            metrics.duration.with_label_values(&[&**name]);
+            metrics.updated.with_label_values(&[&**name]);
             metrics
                 .in_sync
                 .with_label_values(&[&**name])

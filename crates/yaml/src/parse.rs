@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn what_another_program_left_is_named() {
         for (text, odd) in [
-            ("```yaml\nhttp: 1\n```\n", "a fence of Markdown"),
+            ("```yaml\nhttp: 1\n```\n", "a Markdown code fence"),
             ("http:\n  rule:\u{a0}x\n  other: y\n", "a no-break space"),
         ] {
             let error = parse(text).err().unwrap().to_string();

@@ -109,7 +109,7 @@ pub(super) const CASES: &[Case] = &[
     }),
     (
         "servers of one kind in wan-address",
-        "may be 16 servers",
+        "at most 16 servers",
         || {
             block(&format!(
                 "wan-address {{\nstun {}\n}}",

@@ -60,7 +60,7 @@ fn what_cannot_be_signed_is_refused_with_its_place() -> anyhow::Result<()> {
         (
             &key,
             &presigned,
-            "Corefile:3:1: the zone example.org. was signed",
+            "Corefile:3:1: the zone example.org. is already signed",
         ),
         (&key, &hashed, "NSEC3PARAM records"),
     ] {

@@ -188,7 +188,10 @@ impl<'a> Route<'a> {
     ) -> StageInfo {
         let keeps = |other: &Forward, name: &Name| other.covers(name) && !hands_over(other);
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
-        let note = format!("forwards queries for names within {}", forward.from);
+        let note = match forward.from.is_root() {
+            true => "forwards queries for all names".to_owned(),
+            false => format!("forwards queries for names within {}", forward.from),
+        };
         let taker = if let Some(first) = &self.large {
             let above = ancestors(&forward.from).filter_map(|zone| first.get(&zone).copied());
             above.min().and_then(|index| earlier.get(index))
@@ -344,6 +347,7 @@ impl LocalStage<'_> {
             None if self.passes == Passes::Elsewhere => {
                 "answers for the zones in its directory; other names fall through".to_owned()
             }
+            Some(fall) if fall.zones == [Name::root()] => "unknown names fall through".to_owned(),
             Some(fall) => format!("unknown names within {} fall through", list(&fall.zones)),
             None if samples.iter().all(|name| self.has(name)) => {
                 "no fallthrough: queries that no source or zone of this block answers stop here"

@@ -180,7 +180,7 @@ fn forward_behind_a_zone_is_for_what_the_zone_leads_to() {
         panic!("{notes:?}");
     };
     assert!(
-        hosts.starts_with("hosts unknown names within . fall through"),
+        hosts.starts_with("hosts unknown names fall through"),
         "{hosts}"
     );
     assert!(

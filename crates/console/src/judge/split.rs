@@ -40,7 +40,8 @@ impl Facts {
              upstream has followed the CNAME, so the local name is not used."
         );
         let remedy = format!(
-            "Make {name} a local name too: add it to the label or the line that has {target}."
+            "Make {name} a local name too: add it to the container label or the hosts file line \
+             that defines {target}."
         );
         Some(Finding::new("public_alias", self.answer_title(), text).or(remedy))
     }
