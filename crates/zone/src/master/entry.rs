@@ -270,6 +270,7 @@ mod tests {
             ("a. A \u{1b}[2J", r"'\u{1b}[2J'"),
             ("a. A b\u{202e}\\.\u{fc}", "'b\\u{202e}\\.\u{fc}'"),
             ("a. DNSKEY 257 3 15 AQ\u{1d}", r"'AQ\u{1d}'"),
+            ("a. IPSECKEY 1 0 2 . AQ\u{1d}", r"'AQ\u{1d}'"),
             ("a. DS 1 13 2 ab\u{7}", r"'ab\u{7}'"),
         ] {
             let fault = crate::read_record(record, Section::Answer, Class::IN).unwrap_err();

@@ -10,6 +10,7 @@ use portolan_text::base64;
 use super::Fault;
 use super::cursor::Data;
 use super::cursor::hex;
+use super::entry::shown;
 use super::rare;
 use super::time;
 
@@ -171,7 +172,7 @@ fn ipsec_key(data: &mut Data<'_, '_>) -> Result<(), Fault> {
     data.out.extend_from_slice(&[precedence, kind, algorithm]);
     gateway(kind, data)?;
     let key = data.joined("")?;
-    let octets = base64(&key).ok_or(Fault::Expected("base 64", key))?;
+    let octets = base64(&key).ok_or_else(|| Fault::Expected("base 64", shown(key.as_bytes())))?;
     data.out.extend(octets);
     Ok(())
 }
