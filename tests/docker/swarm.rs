@@ -64,7 +64,7 @@ fn the_name_of_a_service_answers_everywhere_moves_and_goes() -> anyhow::Result<(
         "http://{}:8090/api/v1/explain?name=web.lan",
         second.address()
     ))?;
-    ensure!(told.contains("Service web in the swarm of node-"), "{told}");
+    ensure!(told.contains("service web in the swarm of node-"), "{told}");
 
     let moved =
         format!("--constraint-rm node.id=={second_id} --constraint-add node.id=={third_id}");

@@ -77,7 +77,7 @@ impl Outlet {
             } => self.tell_unshared(unshared, shared, limit),
             // The warning is logged with the problem, unless the member has a successor.
             Notice::Failed(id) => {
-                tracing::debug!(plugin = "docker-cluster", %id, "member declared dead")
+                tracing::debug!(plugin = "docker-cluster", %id, "member declared dead");
             }
             Notice::Gap => self.metrics.gaps.inc(),
             Notice::PullRefused => self.metrics.refused_pull(),

@@ -101,7 +101,7 @@ impl ServerBlock {
             let covers = |name: &Name| cache.zones.iter().any(|zone| name.is_within(zone));
             let note = if self.forward.is_empty() {
                 "caches nothing, because this block has no 'forward'".to_owned()
-            } else if cache.zones.iter().any(portolan_proto::Name::is_root) {
+            } else if cache.zones.iter().any(Name::is_root) {
                 "caches forwarded answers".to_owned()
             } else {
                 format!(

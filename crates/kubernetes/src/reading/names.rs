@@ -105,7 +105,7 @@ impl Reading<'_> {
                     Reason::BadName,
                     text,
                     &format!("is not a valid name: {error}"),
-                )
+                );
             })
             .ok()
     }
